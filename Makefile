@@ -56,7 +56,7 @@ COMPRESSIONS := liblz4-dev libsnappy-dev libzstd-dev
 SERVERS := less tmux xz-utils redis-server postgresql pgbouncer memcached nats-server python3-pymemcache libzookeeper-java libslf4j-java openjdk-17-jre-headless
 FAULTS := redis-tools libfaketime openssl openjdk-17-jdk-headless libcurator-recipes-java python3-kazoo python3-redis python3-pip
 
-.PHONY: help demo examples check-examples test traits vapor optimised conformance server-faults faults chaos soak check-soak check mutants fuzz sanitize lint api release portability docs check-docs check-manifests format bench bench-cache instructions command program install install-server package clean
+.PHONY: help demo examples check-examples unit test traits vapor optimised conformance server-faults faults chaos soak check-soak check mutants fuzz sanitize lint api release portability docs check-docs check-manifests format bench bench-cache instructions command program install install-server package clean
 
 help: ## Say what can be made
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -72,6 +72,12 @@ demo: ## Show workers, a crash and a late writer on one lock (2 minutes the firs
 examples: ## Build and run the programs in Examples (10 minutes the first time)
 	@.ci/bootstrap $(LIBRARIES) redis-server postgresql python3-redis curl
 	@Examples/run
+
+unit: ## Run the unit tests, which need no server (FILTER=name for some)
+	@.ci/bootstrap $(LIBRARIES)
+	@.ci/say "$(BUILD)" "compiling the unit tests" "10 minutes"
+	@HOLDFAST_TESTS=unit $(COMPILE) .ci/quietly $(SWIFT) build $(TESTS) --build-tests
+	@HOLDFAST_TESTS=unit .ci/test $(SWIFT) test $(TESTS) --skip-build
 
 test: ## Run the unit and integration tests (ONLY=redis,… or FILTER=name for some; 20 minutes the first time, then 10)
 	@.ci/bootstrap python3 $(LIBRARIES) $(SERVERS)
@@ -189,6 +195,7 @@ lint: ## Check format, documentation and house rules
 	@$(SWIFT) format lint --strict --parallel --recursive Sources Tests Benchmarks Package.swift Examples/Sources Examples/VaporShop Examples/Package.swift
 	@.ci/lint-scripts
 	@.ci/house-rules
+	@.ci/kits.py
 	@.ci/release.py
 	@python3 Tests/Chaos/mutants.py --check
 
