@@ -53,6 +53,8 @@ package struct RecentCalls: Codable, Sendable {
     package var oldest: UInt32?
     /// The number of open calls that have taken longer than they may.
     package var overdue: UInt32?
+    /// Whether the queue of a lock grows although the lock passes on, because each holder takes too long.
+    package var growing: Bool?
     /// The same figures for some of the locks whose calls fail or are overdue.
     package var locks: [String: RecentCalls]?
 

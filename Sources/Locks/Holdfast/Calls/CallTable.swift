@@ -6,7 +6,7 @@ import HoldfastCore
 ///
 /// This is the one rule for calls that hang. A call counts as failed if it stays open, or its caller leaves it, after
 /// longer than its kind may take. An open call may also take the wait that its caller has asked for, and the time in
-/// which the calls before it keep ending.
+/// which its queue moves. A queue that takes longer than the limit for a step, and grows meanwhile, does not move.
 ///
 /// A pure value. Times are nanoseconds.
 struct CallTable: Sendable {
@@ -21,7 +21,8 @@ struct CallTable: Sendable {
     /// The last call for a lock that has succeeded after a wait.
     private struct Progress: Sendable {
         let start: Int64
-        let end: Int64
+        /// The time from the success before it, or from its start, to its own success.
+        let step: ClosedRange<Int64>
         /// Until when the queue counts as moving.
         let nextDue: Int64
     }
@@ -31,6 +32,8 @@ struct CallTable: Sendable {
     private static let shortestWait: Int64 = 1_000_000_000
     /// The sum of short waits without a success from which callers that leave count as failures.
     private static let longestWaitInVain: Int64 = 10_000_000_000
+    /// The number of calls that arrive during one slow step of a queue that grows.
+    private static let leastGrowth = 3
     /// The longest pause of a queue that its earlier pace can excuse.
     private static let slowestPace: Int64 = 60_000_000_000
 
@@ -88,12 +91,14 @@ struct CallTable: Sendable {
         self.locks = self.locks.filter { !$0.value.isCalm(at: now) }
         var calls = self.all.recent(at: now)
         var locks = self.locks.mapValues { $0.recent(at: now) }
+        let growing = self.growingQueues
         for call in self.open.values {
             let age = UInt32(clamping: (now - call.start) / 1_000_000_000)
-            let isOverdue = self.isOverdue(call, at: now)
+            let isOverdue = self.isLate(call, at: now) && (growing.contains(call.lock) || !self.movesUp(call, at: now))
             calls.addOpenCall(age: age, isOverdue: isOverdue)
             guard isOverdue, let lock = call.lock else { continue }
             locks[lock, default: RecentCalls()].addOpenCall(age: age, isOverdue: true)
+            if growing.contains(lock) { locks[lock]?.growing = true }
         }
         let worst = locks.filter { $0.value.troubled > 0 }
             .sorted { ($1.value.troubled, $0.key) < ($0.value.troubled, $1.key) }
@@ -102,12 +107,24 @@ struct CallTable: Sendable {
         return calls
     }
 
-    private func isOverdue(_ call: Call, at now: Int64) -> Bool {
-        guard now - call.start - self.limit >= call.wait else { return false }
-        guard let last = self.progress[call.lock], last.start <= call.start + Self.shortestWait else {
-            return true
+    private func isLate(_ call: Call, at now: Int64) -> Bool { now - call.start - self.limit >= call.wait }
+
+    /// Returns whether a call before this one has succeeded lately.
+    private func movesUp(_ call: Call, at now: Int64) -> Bool {
+        guard let last = self.progress[call.lock] else { return false }
+        return last.start <= call.start + Self.shortestWait && now < last.nextDue
+    }
+
+    /// The queues whose last step was slow, and brought more calls than it served.
+    private var growingQueues: Set<Resource?> {
+        var arrivals: [Resource?: Int] = [:]
+        for call in self.open.values {
+            guard let step = self.progress[call.lock]?.step, step.upperBound - step.lowerBound > self.limit,
+                step.contains(call.start - Self.shortestWait)
+            else { continue }
+            arrivals[call.lock, default: 0] += 1
         }
-        return now >= last.nextDue
+        return Set(arrivals.filter { $0.value >= Self.leastGrowth }.keys)
     }
 
     private mutating func noteProgress(of call: Call, at now: Int64) {
@@ -116,9 +133,9 @@ struct CallTable: Sendable {
             self.nextCleanUp = now + self.limit
         }
         // A queue may take twice as long for its next step as for this one.
-        let step = now - max(call.start, self.progress[call.lock]?.end ?? call.start)
-        let pause = max(self.limit, min(2 * step, Self.slowestPace))
-        self.progress[call.lock] = Progress(start: call.start, end: now, nextDue: now + pause)
+        let begin = min(now, max(call.start, self.progress[call.lock]?.step.upperBound ?? call.start))
+        let pause = max(self.limit, min(2 * (now - begin), Self.slowestPace))
+        self.progress[call.lock] = Progress(start: call.start, step: begin...now, nextDue: now + pause)
     }
 
     /// Changes the counter of a lock, which takes the place of another one if there are too many.

@@ -89,7 +89,7 @@ extension HealthVerdict {
     /// Excuses the overdue requests for locks that other processes keep getting, which a process cannot know.
     private func withoutMovingQueues(_ reported: RecentCalls) -> RecentCalls {
         var calls = reported
-        for (name, lock) in reported.locks ?? [:] {
+        for (name, lock) in reported.locks ?? [:] where lock.growing != true {
             guard let overdue = lock.overdue, let resource = try? Resource(name), self.queueMoves(for: resource) else {
                 continue
             }

@@ -176,13 +176,21 @@ struct IncidentTests {
         try Scene.play { scene in
             scene.clients { try await scene.hold($0.isMultiple(of: 3) ? "a" : "b") }
             let alerts = try await scene.watch().alerts
-            #expect(alerts.map(\.labels["subject"]) == ["lock a", "lock b"])
+            #expect(alerts.compactMap(\.labels["subject"]).sorted() == ["lock a", "lock b"])
+        }
+    }
+
+    @Test func `a queue that grows behind holders that each hang until a timeout sends an alert`() throws {
+        try Scene.play { scene in
+            scene.clients { _ in try await scene.hold("warehouse", for: .seconds(30)) }
+            let alerts = try await scene.watch().alerts
+            #expect(alerts.map(\.labels["subject"]) == ["lock warehouse"])
         }
     }
 
     @Test func `a queue of long holds sends no alert`() throws {
         try Scene.play { scene in
-            scene.clients(count: 20) { _ in try await scene.hold("imports", for: .seconds(15.5)) }
+            for _ in 0..<6 { scene.start { while true { try await scene.hold("imports", for: .seconds(15.5)) } } }
             try await scene.clock.sleep(for: .seconds(16))
             #expect(try await scene.watch().kinds.isEmpty)
         }
