@@ -33,7 +33,7 @@ package struct HealthVerdict: Sendable {
     /// What the verdict cannot see with this store, as a sentence; `nil` if processes report to it.
     package let blindSpot: String?
     /// The locks as the store shows them.
-    private let locks: LockOverview?
+    private let locks: Observed<LockOverview>?
 
     /// The status of the worst problem.
     package var status: Status { self.problems.map(\.status).max() ?? .well }
@@ -62,7 +62,7 @@ package struct HealthVerdict: Sendable {
 
     /// Judges observations.
     package init(_ seen: Observations) {
-        self.locks = seen.locks?.value
+        self.locks = seen.locks
         self.blindSpot =
             seen.caches == nil || seen.caches?.value?.exists == false
             ? "Calls that fail or hang in services, and crashes, are not seen: processes report only through a shared tier"
@@ -150,7 +150,8 @@ package struct HealthVerdict: Sendable {
         var named: Set<Resource> = []
         for blocker in locks.blockers where !blocker.isDeadlocked {
             let (wait, hold) = (blocker.longestWait ?? blocker.holder.heldFor ?? .zero, blocker.holder.heldFor ?? .zero)
-            let standsStill = wait > Self.longStandstill && !self.queueMoves(for: blocker.resource)
+            let standsStill =
+                wait > Self.longStandstill && (locks.newestHold(of: blocker.resource) ?? wait) > Self.longStandstill
             guard standsStill || wait > Self.longWait || hold > Self.longHold, named.insert(blocker.resource).inserted
             else { continue }
             let (name, holder) = (blocker.resource.name, blocker.holder.owner?.description ?? blocker.holder.name)
@@ -166,8 +167,11 @@ package struct HealthVerdict: Sendable {
 
     /// Returns whether the store shows that a lock was granted lately, in whichever process.
     func queueMoves(for lock: Resource) -> Bool {
-        let holders = self.locks?.statuses[lock]?.holders ?? []
-        return holders.compactMap(\.heldFor).contains { $0 <= Self.longStandstill }
+        guard case .seen(let locks, let coverage)? = self.locks, let hold = locks.newestHold(of: lock) else {
+            return false
+        }
+        // An old list does not show that the lock has passed on since.
+        return hold + coverage.age <= Self.longStandstill
     }
 
     /// Adds the alerts whose cause was not observed otherwise.
@@ -183,5 +187,12 @@ package struct HealthVerdict: Sendable {
             self.add(kind, of: subject, saying: "The alert \(alert.name) fires: \(alert.summary)", next: alert.nextStep)
             self.problems[self.problems.count - 1].status = alert.severity == .critical ? .critical : .warning
         }
+    }
+}
+
+extension LockOverview {
+    /// Returns the time since the last grant of a lock that is still held; `nil` if the store does not know it.
+    fileprivate func newestHold(of lock: Resource) -> Duration? {
+        self.statuses[lock]?.holders.compactMap(\.heldFor).min()
     }
 }

@@ -133,15 +133,17 @@ struct HealthVerdictTests {
         #expect(verdict.problems.map(\.kind) == [.unchecked])
     }
 
-    @Test(arguments: [(3, []), (40, [HealthProblem.Kind.requestsFail])])
+    @Test(arguments: [(3, 0, []), (3, 20, [HealthProblem.Kind.requestsFail]), (40, 0, [.requestsFail])])
     func `overdue requests are excused while the store shows that their queue moves`(
         held: Int,
+        ageOfList: Int,
         kinds: [HealthProblem.Kind]
     ) throws {
         let overdue = #""succeeded":0,"failed":0,"open":5,"overdue":5,"oldest":40"#
         let verdict = try Self.verdict {
             try $0.process(#""calls":{"acquisition":{\#(overdue),"locks":{"stock":{\#(overdue)}}}},"#)
             $0.lock(held: held, waited: 1)
+            $0.locks = $0.locks?.value.map { .seen($0, Coverage(.complete, age: .seconds(ageOfList))) }
         }
         #expect(verdict.problems.map(\.kind) == kinds)
     }
