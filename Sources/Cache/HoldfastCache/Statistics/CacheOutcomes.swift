@@ -5,12 +5,14 @@ package import Holdfast
 extension CallMonitor {
     /// Creates the monitor of a cache, or that of a cache service for its persist drivers.
     convenience init(clock: CacheClock) {
-        self.init(now: { clock.now }) { error in
-            switch error {
-            case is NotFound, is FunctionFingerprint.Conflict: .neutral
-            case let error as CacheError where error.code == .notRunning: .neutral
-            default: .failed(ErrorLabel.of(error), isOutage: (error as? CacheError)?.isTierOutage == true)
-            }
+        self.init(now: { clock.now }, classify: Self.outcomeInCache(of:))
+    }
+
+    @Sendable private static func outcomeInCache(of error: any Error) -> CallOutcome {
+        switch error {
+        case is NotFound, is FunctionFingerprint.Conflict: .neutral
+        case let error as CacheError where error.code == .notRunning: .neutral
+        default: .failed(ErrorLabel.of(error), isOutage: (error as? CacheError)?.isTierOutage == true)
         }
     }
 }

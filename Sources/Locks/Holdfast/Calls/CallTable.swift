@@ -28,7 +28,7 @@ struct CallTable: Sendable {
     }
 
     private static let maximumLocks = 24
-    /// A success after this time shows that a queue moves. Calls that begin within it can overtake each other.
+    /// The wait after which a success shows that a queue moves, and within which calls can overtake each other.
     private static let shortestWait: Int64 = 1_000_000_000
     /// The sum of short waits without a success from which callers that leave count as failures.
     private static let longestWaitInVain: Int64 = 10_000_000_000
