@@ -73,7 +73,9 @@ struct RefusalsOnStoresTests {
         try await server.execute("CREATE SCHEMA \(role) AUTHORIZATION \(role)")
         func alter(_ change: String) async throws {
             try await server.execute("ALTER ROLE \(role) \(change)")
-            try await server.execute("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '\(role)'")
+            let end = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = '\(role)'"
+            // A session that was logging in during the change is listed only a moment later.
+            for statement in [end, "SELECT pg_sleep(0.5)", end] { try await server.execute(statement) }
         }
         let proxy = try FaultProxy(to: server.port, isFramed: false)
         try await StoreContract.check(
