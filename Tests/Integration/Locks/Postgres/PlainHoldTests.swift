@@ -29,6 +29,13 @@ struct PlainHoldTests {
         "\(self.schema).lock_run_v\(version)('me', 0, '0', \(commands.sqlLiteral))"
     }
 
+    /// Asks for a lock in one statement that waits for rows without a limit, where the store would soon begin to poll.
+    private func acquireAfterWait(_ request: LockRequest) async throws -> String {
+        let command = "acquire\t\(request.resource.name)\t\(request.id.secret)\t\(request.mode)\t600000000"
+        let call = self.call(command + "\tf\t0\t1\t0\t0\tf\t\t\(request.owner.line)")
+        return try await self.server.execute("SELECT \(call)", as: PostgresServer.role)[0]
+    }
+
     @Test func `it stays in one row through renewals, reads and sweeps`() async throws {
         let token = try await self.store.acquire(self.held).token
         _ = try await self.store.renew([Renewal(key: self.held.key, lease: .seconds(900))])
@@ -56,22 +63,24 @@ struct PlainHoldTests {
         defer { other.close() }
         let withdrawal = self.call("withdraw\t\(name.name)\t\(request.id.secret)")
         let pid = try await other.send("BEGIN; SELECT pg_backend_pid() FROM \(withdrawal)")[0]
-        async let reply = self.store.acquire(request)
+        async let reply = self.acquireAfterWait(request)
         try await self.server.waitUntilSession(pid, blocks: "acquire")
         _ = try await other.send("COMMIT")
-        #expect(try await reply == .finished)
+        #expect(try await reply == "finished")
     }
 
-    @Test func `its lease counts from the end of a wait for the row`() async throws {
+    @Test(arguments: [LockMode.exclusive, .shared])
+    func `a lease counts from the end of a wait for the row (ShedLock 3577)`(mode: LockMode) async throws {
         let other = try await self.server.session()
         defer { other.close() }
         let table = "\(self.schema).lock_resources"
         let pid = try await other.send("BEGIN; SELECT pg_backend_pid() FROM \(table) FOR UPDATE")[0]
-        async let reply = self.store.acquire(self.held)
+        async let reply = self.acquireAfterWait(Make.request("x", mode: mode))
         try await self.server.waitUntilSession(pid, blocks: "acquire")
         let end = try await other.send("SELECT clock_timestamp() FROM pg_sleep(0.002); COMMIT")[0]
-        #expect(try await reply.token != nil)
-        #expect(try await self.server.execute("SELECT due > '\(end)'::timestamptz + '600 s' FROM \(table)") == ["t"])
+        #expect(try await reply.hasPrefix("granted"))
+        let expiry = mode == .exclusive ? "due FROM \(table)" : "expires FROM \(self.schema).lock_requests"
+        #expect(try await self.server.execute("SELECT '\(end)'::timestamptz + '600 s' < \(expiry)") == ["t"])
     }
 
     @Test(arguments: ["alone", "long lease", "waiter", "beside another command", "version 1"])

@@ -93,26 +93,6 @@ struct StoreTests {
         #expect(error?.message.contains("READ COMMITTED") == true)
     }
 
-    @Test("A lease counts from the end of a wait for the row (ShedLock 3577)")
-    func delayed() async throws {
-        let store = try PostgresLockStore(url: self.url)
-        let reader = Make.request("x", mode: .shared, lease: .seconds(600))
-        _ = try await store.acquire(reader)
-        let other = try await self.server.session()
-        defer { other.close() }
-        let pid = try await other.send("BEGIN; SELECT pg_backend_pid() FROM \(self.schema).lock_resources FOR UPDATE")[
-            0
-        ]
-        let late = Make.request("x", mode: .shared, lease: .seconds(600))
-        async let reply = store.acquire(late)
-        try await self.server.waitUntilSession(pid, blocks: "acquire")
-        let end = try await other.send("SELECT clock_timestamp(); COMMIT")[0]
-        #expect(try await reply.token != nil)
-        let query =
-            "SELECT expires > '\(end)'::timestamptz + '600 s' FROM \(self.schema).lock_requests WHERE id = '\(late.id.secret)'"
-        #expect(try await self.server.execute(query) == ["t"])
-    }
-
     @Test("A busy lock leaves the caller's transaction alone (symfony 63967)")
     func busyInTransaction() async throws {
         let store = try PostgresLockStore(url: self.url)
