@@ -45,7 +45,8 @@ extension HealthVerdict {
             saying: "\(Self.title(of: kind)) \(Self.describe([calls], in: process.name))"
                 + (lock.map { ", as for '\($0)'" } ?? ""),
             next: isRequest && calls.isWaiting ? Self.adviceOnHolder : "read the log of \(process.name)",
-            failures: calls.failuresInARow(of: kind)
+            failures: calls.failuresInARow(of: kind),
+            witness: process.name
         )
     }
 
@@ -81,7 +82,8 @@ extension HealthVerdict {
                 of: .cache(cache),
                 saying: "\(Self.title(of: name)) of the cache '\(cache)' \(text)",
                 next: next,
-                failures: failures
+                failures: failures,
+                witness: first
             )
         }
     }

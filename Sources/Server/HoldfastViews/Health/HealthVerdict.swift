@@ -32,6 +32,8 @@ package struct HealthVerdict: Sendable {
 
     /// What the verdict cannot see with this store, as a sentence; `nil` if processes report to it.
     package let blindSpot: String?
+    /// The names of the processes that report.
+    let processes: Set<String>
     /// The locks as the store shows them.
     private let locks: Observed<LockOverview>?
 
@@ -63,6 +65,7 @@ package struct HealthVerdict: Sendable {
     /// Judges observations.
     package init(_ seen: Observations) {
         self.locks = seen.locks
+        self.processes = Set((seen.caches?.value?.processes ?? []).map(\.name))
         self.blindSpot =
             seen.caches == nil || seen.caches?.value?.exists == false
             ? "Calls that fail or hang in services, and crashes, are not seen: processes report only through a shared tier"
@@ -109,10 +112,12 @@ package struct HealthVerdict: Sendable {
         of subject: HealthProblem.Subject,
         saying summary: String,
         next: String,
-        failures: Int = 1
+        failures: Int = 1,
+        witness: String? = nil
     ) {
         var problem = HealthProblem(kind, of: subject, saying: summary, next: next)
         problem.failures = failures
+        problem.witness = witness
         self.problems.append(problem)
     }
 

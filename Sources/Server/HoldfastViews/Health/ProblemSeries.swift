@@ -25,6 +25,8 @@ package struct ProblemSeries: Sendable {
 
     /// Twice the time after which an alert ends.
     private static let memory: Duration = .seconds(600)
+    /// For how long the failures of a process count after its end, until its successor has met the same cause.
+    private static let timeToRestart: Duration = .seconds(20)
     /// The most series of one kind.
     private static let capacity = 100
 
@@ -37,8 +39,9 @@ package struct ProblemSeries: Sendable {
     package mutating func update(with verdict: HealthVerdict, at now: ContinuousClock.Instant) {
         self.last = self.last.filter { now < $0.value.seenAt + Self.memory }
         var counts: [HealthProblem.Kind: Int] = [:]
-        for key in self.last.keys {
-            self.last[key]?.problem.failures = 0
+        for (key, last) in self.last {
+            let hasEnded = last.problem.witness.map { !verdict.processes.contains($0) } ?? false
+            if !hasEnded || now >= last.seenAt + Self.timeToRestart { self.last[key]?.problem.failures = 0 }
             counts[key.kind, default: 0] += 1
         }
         for problem in verdict.problems where problem.kind != .checking {

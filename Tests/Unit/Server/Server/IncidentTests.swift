@@ -264,6 +264,28 @@ struct IncidentTests {
         }
     }
 
+    @Test(arguments: [(restarts: true, alerts: 1), (restarts: false, alerts: 0)])
+    func `the failures of a process count until its successor has met their cause`(restarts: Bool, alerts: Int) throws {
+        try Scene.play { scene in
+            scene.clients(count: 5) { _ in try await scene.hold("stock") }
+            let calm = scene.caches.reportForOperators()
+            try await scene.clock.sleep(for: .seconds(20))
+            let hanging = scene.caches.reportForOperators()
+            let pause = restarts ? [] : [calm]
+            var series = ProblemSeries()
+            var evaluator = AlertEvaluator(rules: AlertRule.health, interval: .seconds(15))
+            var sent = 0
+            for processes in [[hanging], [hanging], pause, [hanging], [hanging], pause] {
+                try await scene.clock.sleep(for: .seconds(15))
+                var seen = Observations()
+                seen.caches = .seen(TierStatus(processes: processes))
+                series.update(with: HealthVerdict(seen), at: scene.clock.now)
+                sent += evaluator.evaluate(series.samples(namingLocks: true), at: scene.clock.now, date: .now).count
+            }
+            #expect(sent == alerts)
+        }
+    }
+
     @Test func `each failing job has its own alert, which ends with its problem`() throws {
         var series = ProblemSeries()
         var evaluator = AlertEvaluator(interval: .seconds(15))
