@@ -30,8 +30,10 @@ enum CacheSchema {
 
 extension PostgresPool {
     /// Calls a function of the caches, after installing them if they are missing.
-    func call(_ function: String, binding parameters: [String] = []) async throws(PostgresFailure) -> [String] {
-        try await self.call(of: CacheSchema.script, priority: .cache) { _ in
+    func call(_ function: String, binding parameters: [String] = [], in turn: PostgresTurn? = nil)
+        async throws(PostgresFailure) -> [String]
+    {
+        try await self.call(of: CacheSchema.script, priority: .cache, turn: turn) { _ in
             PostgresStatement(function + CacheSchema.withoutFlush, binding: parameters)
         }
     }

@@ -49,10 +49,13 @@ struct EntryClaims: ClaimStore {
         }
         let blocked = BlockedRows(of: commands, in: pool, priority: .cache)
         self.commands = WriteBatcher(avoiding: blocked, gathers: true, mergesEqualCommands: true) {
-            lines,
-            _,
+            batch,
             timeout throws(PostgresFailure) in
-            try await pool.call("cache_claim_v3(\(timeout.applied(before: "$1")))", binding: [lines])
+            try await pool.call(
+                "cache_claim_v3(\(timeout.applied(before: "$1")))",
+                binding: [batch.lines],
+                in: batch.turn
+            )
         }
     }
 

@@ -25,8 +25,8 @@ struct EntryTable: KeyValueStore, TagArchive {
 
     init(in pool: PostgresPool) {
         self.pool = pool
-        self.reads = PostgresBatcher { lines, _ throws(PostgresFailure) in
-            try await pool.call("cache_read_v1($1)", binding: [lines])
+        self.reads = PostgresBatcher(in: pool) { batch throws(PostgresFailure) in
+            try await pool.call("cache_read_v1($1)", binding: [batch.lines], in: batch.turn)
         }
         let deadlines = SwapDeadlines(timeout: pool.settings.timeout)
         self.deadlines = deadlines
@@ -34,16 +34,15 @@ struct EntryTable: KeyValueStore, TagArchive {
             $0.parts(between: "\t", most: 2)[0]
         }
         self.swaps = WriteBatcher(avoiding: BlockedRows(of: commands, in: pool, priority: .cache), gathers: true) {
-            lines,
-            count,
+            batch,
             timeout throws(PostgresFailure) in
             let function =
                 "cache_swap_v1(CASE WHEN \(deadlines.condition) THEN \(timeout.applied(before: "$1")) ELSE '' END)"
-            let rows = try await pool.call(function, binding: [lines])
+            let rows = try await pool.call(function, binding: [batch.lines], in: batch.turn)
             // Without commands there is only the row of the sweep.
             guard rows.count == 1 else { return rows }
             deadlines.forgetTime()
-            return Array(repeating: "f", count: count)
+            return Array(repeating: "f", count: batch.count)
         }
     }
 

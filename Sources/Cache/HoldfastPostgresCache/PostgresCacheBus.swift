@@ -23,11 +23,12 @@ public final class PostgresCacheBus: CacheBus, BatchingBus {
     /// - Parameter pool: The connections to the database.
     public init(_ pool: PostgresPool) {
         self.pool = pool
-        self.messages = PostgresBatcher { lines, _ throws(PostgresFailure) in
+        self.messages = PostgresBatcher(in: pool) { batch throws(PostgresFailure) in
             // Each line begins with a mark, so that an empty message is a line too.
             try await pool.call(
                 "cache_send_v1('\(Self.topic)', decode(substr(line, 2), 'hex')) FROM unnest(string_to_array($1, E'\\n')) AS line",
-                binding: [lines]
+                binding: [batch.lines],
+                in: batch.turn
             )
         }
     }

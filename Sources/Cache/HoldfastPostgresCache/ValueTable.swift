@@ -36,25 +36,29 @@ final class ValueTable: DurableTable {
 
     init(in pool: PostgresPool) {
         self.pool = pool
-        self.installations = PostgresBatcher { _, count throws(PostgresFailure) in
+        self.installations = PostgresBatcher { batch throws(PostgresFailure) in
             _ = try await pool.installation(of: Self.script)
-            return Array(repeating: "", count: count)
+            return Array(repeating: "", count: batch.count)
         }
-        self.reads = PostgresBatcher { lines, _ throws(PostgresFailure) in
+        self.reads = PostgresBatcher(in: pool) { batch throws(PostgresFailure) in
             let function = "value_read_v1(split_part(line, ' ', 1), split_part(line, ' ', 2))"
             return try await pool.call(
                 ofValues: "\(function) FROM unnest(string_to_array($1, E'\\n')) AS line",
-                binding: [lines]
+                binding: [batch.lines],
+                in: batch.turn
             )
         }
         let commands = BlockedRows.Commands(of: Self.script, trial: "holdfast.value_write_all_v1($1)") {
             $0.parts(between: " ", most: 3).prefix(2).joined(separator: " ")
         }
         self.writes = WriteBatcher(avoiding: BlockedRows(of: commands, in: pool, priority: .cache)) {
-            lines,
-            _,
+            batch,
             timeout throws(PostgresFailure) in
-            try await pool.call(ofValues: "value_write_all_v1(\(timeout.applied(before: "$1")))", binding: [lines])
+            try await pool.call(
+                ofValues: "value_write_all_v1(\(timeout.applied(before: "$1")))",
+                binding: [batch.lines],
+                in: batch.turn
+            )
         }
     }
 
@@ -148,9 +152,10 @@ final class ValueTable: DurableTable {
 extension PostgresPool {
     fileprivate func call(
         ofValues function: String,
-        binding parameters: [String]
+        binding parameters: [String],
+        in turn: PostgresTurn? = nil
     ) async throws(PostgresFailure) -> [String] {
-        try await self.call(of: ValueTable.script, priority: .cache) { _ in
+        try await self.call(of: ValueTable.script, priority: .cache, turn: turn) { _ in
             PostgresStatement(function, binding: parameters)
         }
     }

@@ -36,8 +36,8 @@ package final class BlockedRows: Sendable {
     private static let retention: Duration = .seconds(60)
 
     private let commands: Commands
-    private let pool: PostgresPool
-    private let priority: PostgresPriority
+    let pool: PostgresPool
+    let priority: PostgresPriority
     private let state = Mutex(State())
     /// Lets the callers that wait share their trials; it exists from the first one.
     private let checks = Mutex<PostgresBatcher?>(nil)
@@ -73,9 +73,9 @@ package final class BlockedRows: Sendable {
         guard !blocked.isEmpty else { return }
         let checks = self.checks.withLock { checks in
             if let checks { return checks }
-            let batcher = PostgresBatcher { [weak self] lines, count throws(PostgresFailure) in
-                try await self?.find(among: lines.parts(between: "\n"))
-                return Array(repeating: "", count: count)
+            let batcher = PostgresBatcher { [weak self] batch throws(PostgresFailure) in
+                try await self?.find(among: batch.lines.parts(between: "\n"))
+                return Array(repeating: "", count: batch.count)
             }
             checks = batcher
             return batcher

@@ -52,11 +52,13 @@ final class PoolConnections: Sendable {
         }
     }
 
-    /// Waits for a connection, and makes one call on it within the timeout.
-    func call<Reply>(priority: PostgresPriority, _ call: (any PostgresSession) async throws -> Reply)
-        async throws(PostgresFailure) -> Reply
-    {
-        let session = try await self.session(for: priority)
+    /// Makes one call within the timeout, on a connection of ``session(for:afterRefusal:)`` or on the next free one.
+    func call<Reply>(
+        on taken: TimedSession? = nil,
+        priority: PostgresPriority,
+        _ call: (any PostgresSession) async throws -> Reply
+    ) async throws(PostgresFailure) -> Reply {
+        let session = if let taken { taken } else { try await self.session(for: priority) }
         do {
             let reply = try await session.call(within: self.source.timeout, call)
             self.release(session, priority: priority)
@@ -72,7 +74,8 @@ final class PoolConnections: Sendable {
         }
     }
 
-    private func session(for priority: PostgresPriority, afterRefusal: Bool = false) async throws(PostgresFailure)
+    /// Waits for a connection, which the caller must use for a call or release.
+    func session(for priority: PostgresPriority, afterRefusal: Bool = false) async throws(PostgresFailure)
         -> TimedSession
     {
         let turn = await withCheckedContinuation { (caller: Caller) in
@@ -101,7 +104,7 @@ final class PoolConnections: Sendable {
         }
     }
 
-    private func release(_ session: TimedSession, priority: PostgresPriority) {
+    func release(_ session: TimedSession, priority: PostgresPriority) {
         session.close(after: Self.idleLimit)
         self.change { $0.release(session, priority: priority, at: .now) }
     }

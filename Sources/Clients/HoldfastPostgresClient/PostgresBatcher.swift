@@ -6,13 +6,29 @@ import Synchronization
 /// Sends the commands of many tasks as one statement, one statement at a time.
 ///
 /// A caller that finds no statement in flight sends its commands at once. Others queue, and the first of them then
-/// sends for all. No task of its own is needed, and no command waits for a timer.
+/// sends for all. No task of its own is needed, and no command waits for a timer. Commands join a statement until it has
+/// its connection, so a caller seldom waits for the pool twice.
 package final class PostgresBatcher: Sendable {
-    /// Runs commands, which are the lines of one text, and returns at least a row for each.
-    package typealias Run = @Sendable (_ lines: String, _ count: Int) async throws(PostgresFailure) -> [String]
+    /// The commands of one statement.
+    package struct Batch: Sendable {
+        /// The commands, one on each line.
+        package let lines: String
+        package let count: Int
+        /// The connection for the statement; `nil` if the batcher has no pool.
+        package let turn: PostgresTurn?
+
+        init(_ commands: [String], turn: PostgresTurn?) {
+            self.lines = commands.joined(separator: "\n")
+            self.count = commands.count
+            self.turn = turn
+        }
+    }
+
+    /// Runs commands, and returns at least a row for each.
+    package typealias Run = @Sendable (Batch) async throws(PostgresFailure) -> [String]
     private typealias Outcome = Result<[String], PostgresFailure>
 
-    private enum Turn {
+    private enum Role {
         case ended(Outcome)
         /// The caller has to send its commands, with those of these others.
         case leads([Job])
@@ -22,7 +38,7 @@ package final class PostgresBatcher: Sendable {
         let commands: [String]
         let goesFirst: Bool
         /// `nil` for the caller that sends.
-        var caller: CheckedContinuation<Turn, Never>?
+        var caller: CheckedContinuation<Role, Never>?
 
         var bytes: Int { self.commands.reduce(0) { $0 + $1.utf8.count } }
     }
@@ -49,6 +65,8 @@ package final class PostgresBatcher: Sendable {
     private static let mostBytes = 1 << 20
     private static let mostYields = 4
 
+    private let pool: PostgresPool?
+    private let priority: PostgresPriority
     private let mergesEqualCommands: Bool
     private let gathers: Bool
     private let run: Run
@@ -57,10 +75,20 @@ package final class PostgresBatcher: Sendable {
     /// Creates a batcher.
     ///
     /// - Parameters:
+    ///   - pool: Gives each batch its connection.
+    ///   - priority: The rank in the wait for that connection.
     ///   - gathers: Whether a caller yields before it sends, which makes statements fewer on a busy machine.
     ///   - mergesEqualCommands: Whether equal commands of one statement are sent once, and get the same row.
     ///   - run: Runs a statement.
-    package init(gathers: Bool = false, mergesEqualCommands: Bool = false, _ run: @escaping Run) {
+    package init(
+        in pool: PostgresPool? = nil,
+        priority: PostgresPriority = .cache,
+        gathers: Bool = false,
+        mergesEqualCommands: Bool = false,
+        _ run: @escaping Run
+    ) {
+        self.pool = pool
+        self.priority = priority
         self.gathers = gathers
         self.mergesEqualCommands = mergesEqualCommands
         self.run = run
@@ -70,7 +98,7 @@ package final class PostgresBatcher: Sendable {
     ///
     /// With `goesFirst`, they come before the others of their statement.
     package func send(_ commands: [String], goesFirst: Bool = false) async throws(PostgresFailure) -> [String] {
-        let turn = await withCheckedContinuation { (caller: CheckedContinuation<Turn, Never>) in
+        let role = await withCheckedContinuation { (caller: CheckedContinuation<Role, Never>) in
             let leads = self.state.withLock { state in
                 defer { state.isSending = true }
                 if state.isSending { state.queue.append(Job(commands: commands, goesFirst: goesFirst, caller: caller)) }
@@ -78,12 +106,15 @@ package final class PostgresBatcher: Sendable {
             }
             if leads { caller.resume(returning: .leads([])) }
         }
-        switch turn {
+        switch role {
         case .ended(let outcome): return try outcome.get()
         case .leads(let others):
             var jobs = [Job(commands: commands, goesFirst: goesFirst)] + others
             if self.gathers { await self.gather(into: &jobs) }
-            return try await self.lead(jobs).get()
+            var turn: PostgresTurn?
+            if let pool = self.pool { turn = await PostgresTurn(in: pool, priority: self.priority) }
+            self.state.withLock { $0.fill(&jobs) }
+            return try await self.lead(jobs, in: turn).get()
         }
     }
 
@@ -97,15 +128,20 @@ package final class PostgresBatcher: Sendable {
         }
     }
 
-    private func lead(_ jobs: [Job]) async -> Outcome {
+    private func lead(_ jobs: [Job], in turn: PostgresTurn?) async -> Outcome {
         let jobs = jobs.filter(\.goesFirst) + jobs.filter { !$0.goesFirst }
         let commands = jobs.flatMap(\.commands)
         var outcome: Outcome
         do throws(PostgresFailure) {
-            outcome = .success(try await self.mergesEqualCommands ? self.runMerged(commands) : self.run(each: commands))
+            let rows =
+                try await self.mergesEqualCommands
+                ? self.runMerged(commands, in: turn) : self.run(each: commands, in: turn)
+            outcome = .success(rows)
         } catch {
             outcome = .failure(error)
         }
+        // A batch that has needed no statement does not fail with its connection.
+        try? turn?.end()
         self.passOn(after: outcome)
         var (own, start) = (outcome, 0)
         for job in jobs {
@@ -116,14 +152,14 @@ package final class PostgresBatcher: Sendable {
         return own
     }
 
-    private func run(each commands: [String]) async throws(PostgresFailure) -> [String] {
-        let rows = try await self.run(commands.joined(separator: "\n"), commands.count)
+    private func run(each commands: [String], in turn: PostgresTurn?) async throws(PostgresFailure) -> [String] {
+        let rows = try await self.run(Batch(commands, turn: turn))
         guard rows.count >= commands.count else { throw PostgresFailure("a reply is incomplete", state: "XX000") }
         NetworkMeter.postgres.answered(commands: commands.count)
         return rows
     }
 
-    private func runMerged(_ commands: [String]) async throws(PostgresFailure) -> [String] {
+    private func runMerged(_ commands: [String], in turn: PostgresTurn?) async throws(PostgresFailure) -> [String] {
         var distinct: [String] = []
         var places: [String: Int] = [:]
         let indices = commands.map { command in
@@ -132,7 +168,7 @@ package final class PostgresBatcher: Sendable {
             distinct.append(command)
             return distinct.count - 1
         }
-        let rows = try await self.run(each: distinct)
+        let rows = try await self.run(each: distinct, in: turn)
         return indices.map { rows[$0] }
     }
 

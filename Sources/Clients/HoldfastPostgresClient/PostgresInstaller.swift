@@ -192,6 +192,7 @@ extension PostgresPool {
     ///   - script: The part that it belongs to. It is looked for first, so that the server has no error to log.
     ///   - installs: Whether to install a missing part and migrate an outdated one, if the settings allow that.
     ///   - priority: Its rank in the wait for a connection.
+    ///   - turn: The connection of that rank for which a batcher has already waited.
     ///   - function: Returns the function with its arguments, or `nil` if the installed version has none. Each argument
     ///     that is no text needs its type, so that no overload is a better match.
     /// - Returns: The rows.
@@ -200,12 +201,14 @@ extension PostgresPool {
         of script: PostgresScript,
         installs: Bool = true,
         priority: PostgresPriority = .lock,
+        turn: PostgresTurn? = nil,
         function: (PostgresInstallation) -> PostgresStatement?
     ) async throws(PostgresFailure) -> [String] {
         let installs = installs && self.settings.installs
         func select(_ call: PostgresStatement) async throws(PostgresFailure) -> [String] {
             var statement = call
             statement.text = "SELECT \"\(self.settings.schema)\".\(call.text)"
+            if let turn { return try await turn.run(statement) }
             return try await self.run(statement, priority: priority)
         }
         // A renewal has a deadline, so it leaves migrations to other calls.
@@ -216,6 +219,8 @@ extension PostgresPool {
                 // The schema was dropped, or restored from a backup of another version.
             }
         }
+        // The look needs a connection too, and the pool may have only one.
+        try turn?.end()
         let found = try await self.installer.look(for: script, in: self, installs: installs)
         guard let call = function(found) else {
             let cause = found.obstacle.map { " (\($0))" } ?? ""

@@ -8,8 +8,7 @@ import HoldfastCore
 /// sent again. The caller of a blocked command waits alone, and queues again when its row is free.
 package final class WriteBatcher: Sendable {
     /// Runs commands as ``PostgresBatcher/Run`` does, with a limit for each wait for a row.
-    package typealias Run =
-        @Sendable (_ lines: String, _ count: Int, LockTimeout) async throws(PostgresFailure) -> [String]
+    package typealias Run = @Sendable (PostgresBatcher.Batch, LockTimeout) async throws(PostgresFailure) -> [String]
 
     /// The `lock_timeout` of a statement.
     package struct LockTimeout: Sendable {
@@ -44,36 +43,40 @@ package final class WriteBatcher: Sendable {
         run: @escaping Run
     ) {
         self.rows = rows
-        self.queue = PostgresBatcher(gathers: gathers, mergesEqualCommands: mergesEqualCommands) {
-            lines,
-            count throws(PostgresFailure) in
-            guard rows.canBeFound else { return try await run(lines, count, LockTimeout(rows.longestWait)) }
+        self.queue = PostgresBatcher(
+            in: rows.pool,
+            priority: rows.priority,
+            gathers: gathers,
+            mergesEqualCommands: mergesEqualCommands
+        ) { batch throws(PostgresFailure) in
+            guard rows.canBeFound else { return try await run(batch, LockTimeout(rows.longestWait)) }
             let timeout = LockTimeout(min(Self.sharedWait, rows.longestWait / 2))
-            if rows.isEmpty || count == 0 {
-                do throws(PostgresFailure) { return try await run(lines, count, timeout) } catch {
-                    guard error.isLockTimeout, count > 0 else { throw error }
-                    try await rows.find(among: lines.parts(between: "\n"))
+            if rows.isEmpty || batch.count == 0 {
+                do throws(PostgresFailure) { return try await run(batch, timeout) } catch {
+                    guard error.isLockTimeout, batch.count > 0 else { throw error }
+                    try await rows.find(among: batch.lines.parts(between: "\n"))
                 }
             }
-            return try await Self.runFree(lines.parts(between: "\n"), avoiding: rows, within: timeout, by: run)
+            return try await Self.runFree(batch, avoiding: rows, within: timeout, by: run)
         }
     }
 
     /// Runs the commands that are not known to be blocked.
     private static func runFree(
-        _ commands: [String],
+        _ batch: PostgresBatcher.Batch,
         avoiding rows: BlockedRows,
         within timeout: LockTimeout,
         by run: Run
     )
         async throws(PostgresFailure) -> [String]
     {
+        let commands = batch.lines.parts(between: "\n")
         var replies = commands.map { _ in Self.noReply }
         let places = commands.indices.filter { !rows.blocks(commands[$0]) }
         guard !places.isEmpty else { return replies }
         let free = places.map { commands[$0] }
         do throws(PostgresFailure) {
-            let found = try await run(free.joined(separator: "\n"), free.count, timeout)
+            let found = try await run(PostgresBatcher.Batch(free, turn: batch.turn), timeout)
             guard found.count >= free.count else { return found }
             for (place, reply) in zip(places, found) { replies[place] = reply }
         } catch {

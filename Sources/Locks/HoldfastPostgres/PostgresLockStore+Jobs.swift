@@ -10,18 +10,17 @@ extension PostgresLockStore: JobStore {
             $0.hasPrefix("write\t") ? LockCommand.name(in: $0) : nil
         }
         return WriteBatcher(avoiding: BlockedRows(of: commands, in: pool, priority: .lock)) {
-            lines,
-            count,
+            batch,
             timeout throws(PostgresFailure) in
-            let argument = timeout.applied(before: lines.sqlLiteral)
-            let writes = lines.contains("write\t")
+            let argument = timeout.applied(before: batch.lines.sqlLiteral)
+            let writes = batch.lines.contains("write\t")
             do throws(PostgresFailure) {
-                return try await pool.call(of: LockSchema.script, installs: writes) {
+                return try await pool.call(of: LockSchema.script, installs: writes, turn: batch.turn) {
                     $0.has(LockSchema.jobs) ? PostgresStatement("job_run_v1(\(argument))") : nil
                 }
             } catch {
                 guard error.isNotInstalled, pool.settings.installs, !writes else { throw error }
-                return Array(repeating: "", count: count)
+                return Array(repeating: "", count: batch.count)
             }
         }
     }

@@ -97,14 +97,14 @@ public final class PostgresLockStore: LockStore {
         self.commands = Self.batcher(on: pool, for: mailbox, priority: .lock)
         self.renewals = Self.batcher(on: pool, for: mailbox, priority: .renewal)
         self.jobCommands = Self.jobBatcher(on: pool)
-        self.reads = PostgresBatcher { lines, count throws(PostgresFailure) in
+        self.reads = PostgresBatcher(in: pool, priority: .lock) { batch throws(PostgresFailure) in
             do throws(PostgresFailure) {
-                return try await pool.call(of: LockSchema.script, installs: false) {
-                    PostgresStatement("lock_read_v\(LockSchema.version(of: $0))(\(lines.sqlLiteral))")
+                return try await pool.call(of: LockSchema.script, installs: false, turn: batch.turn) {
+                    PostgresStatement("lock_read_v\(LockSchema.version(of: $0))(\(batch.lines.sqlLiteral))")
                 }
             } catch {
                 guard error.isNotInstalled, pool.settings.installs else { throw error }
-                return Array(repeating: "", count: count)
+                return Array(repeating: "", count: batch.count)
             }
         }
     }
@@ -280,15 +280,20 @@ public final class PostgresLockStore: LockStore {
         let trial = "coalesce(holdfast.lock_plain_v2($1, '', 0::bigint), holdfast.lock_apply_v2($1, '', 0::bigint, 1))"
         let commands = BlockedRows.Commands(of: LockSchema.script, trial: trial, row: LockCommand.name)
         return WriteBatcher(avoiding: BlockedRows(of: commands, in: pool, priority: priority)) {
-            lines,
-            count,
+            batch,
             timeout throws(PostgresFailure) in
             let patience = timeout.milliseconds
             // With parameters, a client that falls silent within its statement could keep rows locked.
-            let arguments = "'\(mailbox.name)', \(mailbox.highestToken)::bigint, '\(patience)', \(lines.sqlLiteral)"
+            let arguments =
+                "'\(mailbox.name)', \(mailbox.highestToken)::bigint, '\(patience)', \(batch.lines.sqlLiteral)"
             do throws(PostgresFailure) {
                 // A program that only looks at locks creates no tables.
-                let rows = try await pool.call(of: LockSchema.script, installs: count > 0, priority: priority) {
+                let rows = try await pool.call(
+                    of: LockSchema.script,
+                    installs: batch.count > 0,
+                    priority: priority,
+                    turn: batch.turn
+                ) {
                     PostgresStatement("lock_run_v\(LockSchema.version(of: $0))(\(arguments))")
                 }
                 mailbox.deliver(rows.last ?? "")

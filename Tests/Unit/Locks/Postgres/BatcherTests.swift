@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastPostgresClient
+import HoldfastTestSupport
+import HoldfastTesting
 import Synchronization
 import Testing
 
@@ -9,7 +11,7 @@ struct BatcherTests {
     @Test func `each caller gets its own replies, and one statement is in flight at a time`() async throws {
         let inFlight = Mutex(0)
         let statements = Mutex(0)
-        let batcher = PostgresBatcher { lines, _ in
+        let batcher = PostgresBatcher { batch in
             #expect(
                 inFlight.withLock {
                     $0 += 1
@@ -19,7 +21,7 @@ struct BatcherTests {
             statements.withLock { $0 += 1 }
             for _ in 0..<100 { await Task.yield() }
             inFlight.withLock { $0 -= 1 }
-            return lines.split(separator: "\n").map { "re \($0)" }
+            return batch.lines.split(separator: "\n").map { "re \($0)" }
         }
         try await withThrowingDiscardingTaskGroup { group in
             for number in 0..<1000 {
@@ -35,10 +37,10 @@ struct BatcherTests {
     @Test(arguments: ["08006", "55P03"])
     func `a failure reaches its callers, and the next call is sent`(state: String) async throws {
         let fails = Mutex(true)
-        let batcher = PostgresBatcher { _, count throws(PostgresFailure) in
+        let batcher = PostgresBatcher { batch throws(PostgresFailure) in
             await Task.yield()
             if fails.withLock({ $0 }) { throw PostgresFailure("no", state: state) }
-            return Array(repeating: "yes", count: count)
+            return Array(repeating: "yes", count: batch.count)
         }
         await withDiscardingTaskGroup { group in
             for _ in 0..<300 {
@@ -49,9 +51,23 @@ struct BatcherTests {
         #expect(try await batcher.send(["a"]) == ["yes"])
     }
 
+    @Test func `commands join a statement while it waits for its connection`() throws {
+        try simulate { clock in
+            let pool = try PostgresPool(name: "shop") {
+                try await clock.sleep(for: .seconds(1))
+                throw PostgresFailure("no route")
+            }
+            let batcher = PostgresBatcher(in: pool) { Array(repeating: $0.lines, count: $0.count) }
+            let first = Task.simulated { try await batcher.send(["a"]) }
+            try await clock.sleep(for: .milliseconds(500))
+            let replies = try await batcher.send(["b"]) + first.value
+            #expect(replies == ["a\nb", "a\nb"])
+        }
+    }
+
     @Test func `equal commands are sent once, and each caller gets their row`() async throws {
-        let batcher = PostgresBatcher(gathers: true, mergesEqualCommands: true) { lines, _ in
-            let commands = lines.parts(between: "\n")
+        let batcher = PostgresBatcher(gathers: true, mergesEqualCommands: true) { batch in
+            let commands = batch.lines.parts(between: "\n")
             #expect(Set(commands).count == commands.count)
             return commands.map { $0.uppercased() }
         }
