@@ -230,6 +230,7 @@ final class ElectedReader: Sendable {
     private func holdElections(for lease: ReaderLease) async -> ReaderLease {
         var lease = lease
         while !Task.isCancelled {
+            let start = self.clock.now
             var hasReachedTier = true
             do {
                 try await self.campaign(for: &lease)
@@ -243,7 +244,8 @@ final class ElectedReader: Sendable {
                 return state.undelivered.isEmpty ? Self.interval : Self.retryInterval
             }
             self.news.wake(.signal)
-            let next = self.clock.now + pause
+            // The pause counts from the start, or the round trips to a slow tier would add up to more than the lease.
+            let next = (hasReachedTier ? start : self.clock.now) + pause
             _ = await self.earlyElection.wait(until: election.isWon ? next : min(next, lease.end), on: self.clock)
         }
         return lease

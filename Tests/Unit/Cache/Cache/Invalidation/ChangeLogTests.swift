@@ -44,11 +44,14 @@ struct ChangeLogTests {
         }
 
         func withProcess(isCutOff: Bool = false, _ body: (Process) async throws -> Void) async throws {
-            let link = Link()
+            let link = Link(clock: self.shared.clock)
             link.isCut.withLock { $0 = isCutOff }
             var tier = ForwardingTier(inner: self.shared.tier)
             tier.beforeRead = link.check
-            tier.beforeWrite = { _ in try link.check() }
+            tier.beforeWrite = { key in
+                try await link.check()
+                if key.hasPrefix("feed/") { link.renewals.next() }
+            }
             tier.beforeInvalidation = link.check
             try await withCacheService(CacheService(tier: tier, bus: self.shared.bus, clock: self.shared.clock)) {
                 service in
@@ -64,8 +67,16 @@ struct ChangeLogTests {
 
     private final class Link: Sendable {
         let isCut = Mutex(false)
+        let latency = Mutex(Duration.zero)
+        /// The writes of the reader's lease.
+        let renewals = Counter()
+        private let clock: ManualClock
 
-        @Sendable func check() throws {
+        init(clock: ManualClock) { self.clock = clock }
+
+        @Sendable func check() async throws {
+            let latency = self.latency.withLock { $0 }
+            if latency > .zero { try await self.clock.sleep(for: latency) }
             if self.isCut.withLock({ $0 }) { throw CacheError(.tierUnavailable, "cut off") }
         }
     }
@@ -114,6 +125,21 @@ struct ChangeLogTests {
                     try await database.withProcess { third throws in
                         #expect(try await [0, 1, 1200].asyncMap { try await third.cache.get($0) } == [0, nil, nil])
                     }
+                }
+            }
+        }
+    }
+
+    @Test func `a reader with a slow tier keeps its lease`() throws {
+        try simulate { clock in
+            let database = Database(clock: clock)
+            try await database.withProcess { first in
+                try await clock.sleep(for: .seconds(2))
+                first.link.latency.withLock { $0 = .milliseconds(1300) }
+                try await clock.sleep(for: .seconds(5))
+                try await database.withProcess { second in
+                    try await clock.sleep(for: .seconds(60))
+                    #expect(second.link.renewals.value == 0)
                 }
             }
         }
