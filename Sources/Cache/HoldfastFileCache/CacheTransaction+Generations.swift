@@ -21,8 +21,6 @@ enum GenerationKind: Int64 {
 extension CacheTransaction {
     /// How many generations that have ended are removed with each invalidation.
     private static let generationSweep = 8
-    /// How long the row of a forgotten tag stays, for a program of 0.3 that has just read an entry and reads its tags next.
-    static let graceOfTags: Duration = .seconds(10)
 
     /// The generations that concern all entries of a namespace.
     func generations(of namespace: [UInt8]) throws -> TierMarks {
@@ -105,17 +103,16 @@ extension CacheTransaction {
         // Caches ask for `markLife`, so the end of a generation tells its age.
         let lastEnd = self.end(after: CacheLimits.markLife - age)
         let rows = "FROM marks WHERE namespace = ?1 AND kind = \(GenerationKind.tag.rawValue) AND +ends > ?2"
-        let graceEnd = self.end(after: Self.graceOfTags)
         let number =
             try self.database.integer(
                 "SELECT max(count(*) - ?3, count(*) FILTER (WHERE ends <= ?4)) \(rows)",
-                binding: [namespace, graceEnd, Int64(count), lastEnd]
+                binding: [namespace, self.now, Int64(count), lastEnd]
             ) ?? 0
         var tags: [InvalidatedTag] = []
         var next: Duration?
         try self.database.forEachRow(
             of: "SELECT text, mark, ends \(rows) ORDER BY +ends LIMIT ?3",
-            binding: [namespace, graceEnd, number + 1]
+            binding: [namespace, self.now, number + 1]
         ) { row in
             if tags.count < number {
                 tags.append((row.optionalBytes(0) ?? [], row.integer(1)))
@@ -127,7 +124,9 @@ extension CacheTransaction {
         return (tags, next)
     }
 
-    /// Replaces the generations of tags by that of all tags, and by that of everything, which programs of 0.3 know.
+    /// Replaces the generations of tags by that of all other tags, and by that of everything.
+    ///
+    /// Holdfast 0.4 takes the generation of everything for the lowest that it may give to all other tags.
     func forget(_ tags: [InvalidatedTag], in namespace: [UInt8]) throws {
         let present = try self.generations(of: namespace)
         let highest = min(tags.map(\.generation).max() ?? 0, Int64(bitPattern: present.current))
@@ -136,8 +135,8 @@ extension CacheTransaction {
         }
         for tag in tags {
             try self.database.run(
-                "UPDATE marks SET ends = ? WHERE namespace = ? AND kind = \(GenerationKind.tag.rawValue) AND text = ? AND mark <= ?",
-                binding: [self.end(after: Self.graceOfTags), namespace, tag.text, highest]
+                "DELETE FROM marks WHERE namespace = ? AND kind = \(GenerationKind.tag.rawValue) AND text = ? AND mark <= ?",
+                binding: [namespace, tag.text, highest]
             )
         }
     }

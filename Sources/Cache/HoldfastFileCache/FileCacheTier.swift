@@ -407,7 +407,7 @@ extension FileCacheTier: TagTrimmingTier {
             try Task.checkCancellation()
             nextEnd = try await self.change(space) { try $0.removeEndedGenerations(atMost: CacheLimits.maximumBatch) }
         }
-        return nextEnd <= CacheTransaction.graceOfTags ? min(nextEnd, old.next ?? nextEnd) : old.next
+        return old.next
     }
 }
 

@@ -61,7 +61,7 @@ package final class ClaimLocator: Sendable {
             let status = try await locks.status(of: resource)
             guard self.replacesLocks, status.holders.isEmpty else { return status }
         }
-        // Programs of 0.3, and those that wrap the tier, have records where others claim the entry.
+        // Programs that wrap the tier have records where others claim the entry.
         var holders = try await self.records?.holders(of: [key], in: namespace, isWaiting: false) ?? []
         holders += try await self.entries?.visibleClaims?.holders(of: [key], in: namespace, isWaiting: false) ?? []
         let status = ResourceStatus(resource: resource, holders: holders.compactMap(\.self), waiters: [])

@@ -55,7 +55,7 @@ BEGIN
     END LOOP;
 END $$;
 
--- The same for programs of version 2, and then whether the bus of a program of version 1 was seen lately.
+-- No supported program calls this function, but the grant scripts of 0.4 name it.
 CREATE OR REPLACE FUNCTION holdfast.cache_read_v2(commands text) RETURNS SETOF text LANGUAGE plpgsql STABLE
 SET search_path = pg_catalog, pg_temp AS $$
 BEGIN

@@ -97,8 +97,7 @@ extension JobControl {
             guard self.engine.now >= deadline, try await self.withdraw(id, restoring: previous) else { continue }
             throw self.refusal(
                 .noProcess,
-                saying:
-                    "was not run: no process that has this job is alive, or only ones of 0.3, or this host's clock is behind"
+                saying: "was not run: no process that has this job is alive, or this host's clock is behind"
             )
         }
     }
@@ -167,6 +166,6 @@ extension JobControl {
     }
 
     private var lostRequest: Refusal {
-        self.refusal(.requestLost, saying: "may have run: another request or a process of 0.3 has replaced this one")
+        self.refusal(.requestLost, saying: "may have run: another request has replaced this one")
     }
 }

@@ -185,7 +185,6 @@ extension JobRecord {
     }
 }
 
-// The first fields stay empty, so that 0.3, which lists this record as a job, finds nothing overdue in it.
 extension JobNotes {
     /// Reads a record; `nil` if it is not that of notes.
     init?(_ stored: StoredJob) {
