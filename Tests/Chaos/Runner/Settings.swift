@@ -77,8 +77,8 @@ struct Settings: Sendable {
     }
 
     private mutating func chooseDays() throws {
-        if self.isShort || self.previous != nil { self.days.removeAll { $0 == .pressure } }
-        guard !self.days.isEmpty else { throw Failure("DAYS=faults, FROM and SHORT have no day of pressure") }
+        if self.previous != nil { self.days.removeAll { $0 == .pressure } }
+        guard !self.days.isEmpty else { throw Failure("DAYS=faults and FROM have no day of pressure") }
     }
 
     /// The command that repeats the run of one store and its days, or of all.

@@ -26,9 +26,13 @@ final class Administrator: Sendable {
         return try await session.send(statements)
     }
 
-    /// Takes locks in a transaction that stays open for a time.
-    func hold(_ locks: String, forSeconds seconds: Double) async throws {
-        try await self.run("\(locks); SELECT pg_sleep(\(seconds))")
+    /// Takes locks in a transaction that stays open during some work.
+    func hold(_ locks: String, during work: () async throws -> Void) async throws {
+        let session = try await LibpqSession(PostgresURL(self.url))
+        defer { session.close() }
+        _ = try await session.send("BEGIN; \(locks)")
+        try await work()
+        _ = try await session.send("COMMIT")
     }
 
     func number(_ query: String) async throws -> Int { try await self.run(query).first.flatMap { Int($0) } ?? 0 }

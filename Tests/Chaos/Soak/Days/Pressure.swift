@@ -23,6 +23,8 @@ enum Pressure: String, CaseIterable, Sendable {
     /// The store answers each call 200 ms late.
     case latency
 
+    /// The seconds by which ``latency`` delays each answer.
+    static let addedLatency = 0.2
     static let hangs: [Pressure] = [.holder, .writer, .transaction, .row]
     static let slowdowns: [Pressure] = [.processor, .latency]
 

@@ -30,61 +30,81 @@ struct PressureCauses: Sendable {
     }
 
     private func apply(_ pressure: Pressure, for seconds: Double, seed: UInt64) async throws -> Double {
-        let clients = Arrivals(perSecond: 2, seed: seed)
-        let replica = Int(seed % UInt64(Fleet.size))
         switch pressure {
-        case .holder:
-            return try await clients.run { _ in
-                let request = ShopRequest(method: "POST", path: "/deliveries", mayFail: true)
-                await self.fleet.call(request, at: replica, leavingAfter: seconds + Fleet.patience)
-            } during: {
-                try await self.database.hold("LOCK delivery", forSeconds: seconds)
-            }
-        case .writer:
-            return try await clients.run { _ in
-                let request = ShopRequest(method: "PUT", path: "/carts/\(self.traffic.nextNumber())", mayFail: true)
-                await self.fleet.call(request, at: replica)
-            } during: {
-                try await self.database.hold("LOCK cart", forSeconds: seconds)
-            }
-        case .transaction: try await self.leaveTransactionOpen(for: seconds)
-        case .row: return try await self.lockRowsOfCustomer(for: seconds, clicks: clients)
+        case .holder, .writer, .transaction, .row:
+            return try await self.hang(pressure, seed: seed) { try await Task.sleep(for: .seconds(seconds)) }
         case .table: return try await self.keepTableBusy(for: seconds, seed: seed)
-        case .tasks: return try await self.runTasks(at: replica, seed: seed)
+        case .tasks: return try await self.runTasks(at: Self.replica(for: seed), seed: seed)
         case .rush: return try await Rush(fleet: self.fleet, traffic: self.traffic).run(seed: seed)
         case .processor: try await self.takeProcessor(for: seconds)
         case .latency:
-            self.network.setLatency(adding: .milliseconds(200))
+            self.network.setLatency(adding: .seconds(Pressure.addedLatency))
             defer { self.network.setLatency(adding: .zero) }
             try await Task.sleep(for: .seconds(seconds))
         }
         return History.now
     }
 
-    /// Calls what can have hung, in each replica; these calls must succeed.
-    func callWhatHung() async {
-        for replica in 0..<Fleet.size {
-            let number = self.traffic.nextNumber()
-            await self.fleet.call(ShopRequest(method: "POST", path: "/deliveries"), at: replica)
-            await self.fleet.call(ShopRequest(method: "PUT", path: "/carts/\(number)"), at: replica)
-            await self.fleet.call(.payment(number, from: Servers.lockedAccount), at: replica)
+    private static func replica(for seed: UInt64) -> Int { Int(seed % UInt64(Fleet.size)) }
+
+    /// Lets one of ``Pressure/hangs`` last during some work, and returns when that ended.
+    @discardableResult
+    func hang(_ pressure: Pressure, seed: UInt64, during work: () async throws -> Void) async throws -> Double {
+        let clients = Arrivals(perSecond: 2, seed: seed)
+        let replica = Self.replica(for: seed)
+        switch pressure {
+        case .holder:
+            return try await clients.run { _ in
+                let request = ShopRequest(method: "POST", path: "/deliveries", mayFail: true)
+                await self.fleet.call(request, at: replica, leavingAfter: Judge.timeOfLastingHang + Fleet.patience)
+            } during: {
+                try await self.database.hold("LOCK delivery", during: work)
+            }
+        case .writer:
+            return try await clients.run { _ in
+                let request = ShopRequest(method: "PUT", path: "/carts/\(self.traffic.nextNumber())", mayFail: true)
+                await self.fleet.call(request, at: replica)
+            } during: {
+                try await self.database.hold("LOCK cart", during: work)
+            }
+        case .transaction:
+            try await self.leaveTransactionOpen(during: work)
+            return History.now
+        case .row: return try await self.lockRowsOfCustomer(clicks: clients, during: work)
+        case .table, .tasks, .rush, .processor, .latency: throw Failure("\(pressure) is no hang")
         }
     }
 
-    /// Lets the next run of the export lose its connection, and ends that backend after a time.
-    private func leaveTransactionOpen(for seconds: Double) async throws {
+    /// Calls what can have hung, in each replica, and returns whether all calls have succeeded, as they must.
+    @discardableResult
+    func callWhatHung() async -> Bool {
+        var outcomes: [History.Call.Outcome] = []
+        for replica in 0..<Fleet.size {
+            let number = self.traffic.nextNumber()
+            let requests = [
+                ShopRequest(method: "POST", path: "/deliveries"),
+                ShopRequest(method: "PUT", path: "/carts/\(number)"),
+                .payment(number, from: Servers.lockedAccount),
+            ]
+            for request in requests { outcomes.append(await self.fleet.call(request, at: replica).call.outcome) }
+        }
+        return outcomes.allSatisfy { $0 == .succeeded }
+    }
+
+    /// Lets the next run of the export lose its connection, and ends that backend after some work.
+    private func leaveTransactionOpen(during work: () async throws -> Void) async throws {
         let backend = "pg_stat_activity WHERE application_name = '\(Shop.exportJob)'"
         try await self.database.run("INSERT INTO lost_connection DEFAULT VALUES")
         let isOpen = try await wait(atMost: .seconds(120)) {
             try await self.database.number("SELECT count(*) FROM \(backend)") > 0
         }
         guard isOpen else { throw Failure("the service is stuck: \(Shop.exportJob) has not run for two minutes") }
-        try await Task.sleep(for: .seconds(seconds))
+        try await work()
         try await self.database.run("DELETE FROM lost_connection; SELECT pg_terminate_backend(pid) FROM \(backend)")
     }
 
     /// Locks the account of a customer, and the session if it is a row, while that customer goes on clicking.
-    private func lockRowsOfCustomer(for seconds: Double, clicks: Arrivals) async throws -> Double {
+    private func lockRowsOfCustomer(clicks: Arrivals, during work: () async throws -> Void) async throws -> Double {
         let user = 1_000_000_000 + self.traffic.nextNumber()
         let save = ShopRequest(method: "PUT", path: "/sessions/\(user)", mayFail: true)
         var rows = ["account WHERE id = \(Servers.lockedAccount)"]
@@ -103,7 +123,7 @@ struct PressureCauses: Sendable {
             await self.fleet.call(random.chance(0.75) ? save : payment, at: random.number(in: 1...Fleet.size))
         } during: {
             let locks = rows.map { "SELECT 1 FROM \($0) FOR UPDATE" }.joined(separator: "; ")
-            try await self.database.hold(locks, forSeconds: seconds)
+            try await self.database.hold(locks, during: work)
         }
     }
 

@@ -35,6 +35,33 @@ struct PressureDay {
         }
     }
 
+    /// Lets all hangs happen at once, and waits for what must happen at any speed; it throws if the service is stuck.
+    ///
+    /// The rest of the service makes progress meanwhile, the verdict names the holder and the writer, and all works afterwards.
+    func runShort(seed: UInt64, awaitingProgress awaitProgress: () async throws -> Void) async throws {
+        func hang(_ pressures: ArraySlice<Pressure>) async throws {
+            guard let first = pressures.first else {
+                try await awaitProgress()
+                for subject in ["shop/warehouse", "carts"] { try await self.awaitProblem(of: subject) }
+                return
+            }
+            try await self.causes.hang(first, seed: seed) { try await hang(pressures.dropFirst()) }
+        }
+        note("pressure: \(Pressure.hangs.name)")
+        try await hang(Pressure.hangs[...])
+        guard try await wait(atMost: .seconds(300), until: { await self.causes.callWhatHung() }) else {
+            throw Failure("the service is stuck: calls that have hung still fail after the pressure")
+        }
+        try await awaitProgress()
+    }
+
+    private func awaitProblem(of subject: String) async throws {
+        let isSeen = try await wait(atMost: .seconds(300)) {
+            self.fleet.history.withLock { $0.verdicts }.contains { $0.problems.joined().contains(subject) }
+        }
+        guard isSeen else { throw Failure("no verdict names \(subject), whose callers hang") }
+    }
+
     /// Waits until the judge has its time of recovery, and up to 30 s more, so that no trouble spoils the next episode.
     private func recover(from episode: History.Episode) async throws {
         if episode.pressures.contains(.table) { try await self.causes.loadSalesInEachReplica() }

@@ -8,7 +8,9 @@ struct Rush: Sendable {
     private static let seconds = 30.0
     private static let clientsOfTrials = [48, 160]
     private static let secondsOfTrial = 5.0
-    static let secondsWithTrials = seconds + Double(clientsOfTrials.count) * secondsOfTrial
+    private static let patienceOfTrials = 4.0
+    /// The longest time until the last client arrives; a trial waits for its last calls.
+    static let secondsWithTrials = seconds + Double(clientsOfTrials.count) * (secondsOfTrial + patienceOfTrials)
 
     let fleet: Fleet
     let traffic: Traffic
@@ -23,7 +25,7 @@ struct Rush: Sendable {
             await self.traffic.crowd(
                 of: clients,
                 until: trial.upperBound,
-                leavingAfter: 4,
+                leavingAfter: Self.patienceOfTrials,
                 using: &random,
                 reading: Self.row
             )

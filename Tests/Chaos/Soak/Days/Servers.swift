@@ -113,7 +113,7 @@ final class Servers {
         let names = half.map(\.rawValue).joined(separator: ", ")
         switch fault {
         case .catalogueHangs:
-            try await self.database.hold("LOCK \(names)", forSeconds: duration.inSeconds)
+            try await self.database.hold("LOCK \(names)") { try await Task.sleep(for: duration) }
             // The queries that wait take all connections of the catalogue.
             return Shop.Table.allCases
         case .catalogueFails:
@@ -122,7 +122,7 @@ final class Servers {
             try await self.database.run("GRANT SELECT ON \(names) TO shop")
             return half
         case .accountsHang:
-            try await self.database.hold("LOCK account", forSeconds: duration.inSeconds)
+            try await self.database.hold("LOCK account") { try await Task.sleep(for: duration) }
             return []
         }
     }

@@ -116,18 +116,19 @@ final class ServiceRun {
         )
         let day = PressureDay(servers: self.servers, fleet: self.fleet, causes: causes)
         try await self.withTraffic(day.mix) {
+            if self.settings.isShort {
+                return try await day.runShort(seed: self.random.next(), awaitingProgress: self.awaitProgress)
+            }
             try await self.cause(.deployment)
             try await day.run(plan, seed: self.random.next())
         }
     }
 
     /// Upgrades the replicas, rolls one back and upgrades it again; then come incidents.
-    ///
-    /// The clients avoid what the changelog lists as faults of the previous version while that runs.
     func dayOfUpgrade() async throws {
         let steps = (0..<Fleet.size).map { ($0, nil) } + [(0, self.settings.previous), (0, nil)]
         let pause = Duration.seconds(self.calmSeconds / 2)
-        try await self.withTraffic(Traffic.Mix(visitors: 8, hasBursts: false, hasImpatientClients: false)) {
+        try await self.withTraffic {
             for (number, commit) in steps {
                 try await Task.sleep(for: pause)
                 try await self.record("replica \(number) is \(commit == nil ? "upgraded" : "rolled back")") {

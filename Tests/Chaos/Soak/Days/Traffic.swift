@@ -16,8 +16,6 @@ final class Traffic: Sendable {
         var bookingInterval = Duration.milliseconds(60)
         var editors = 2
         var hasBursts = true
-        /// Whether some clients close the connection before the answer.
-        var hasImpatientClients = true
     }
 
     private typealias RowID = History.RowID
@@ -44,11 +42,9 @@ final class Traffic: Sendable {
                     }
                 }
             }
-            start(mix.visitors) { try await self.visit(mayLeave: mix.hasImpatientClients, &$0) }
+            start(mix.visitors, self.visit)
             start(mix.newVisitorsPerSecond > 0 ? 1 : 0) { random in
-                await Arrivals(perSecond: mix.newVisitorsPerSecond, seed: random.next()).run {
-                    try await self.visit(mayLeave: mix.hasImpatientClients, &$0)
-                }
+                await Arrivals(perSecond: mix.newVisitorsPerSecond, seed: random.next()).run(self.visit)
             }
             start(mix.hasBursts ? 1 : 0, self.burst)
             start(1) { try await self.submitPaymentsAndMessages(of: mix, &$0) }
@@ -65,9 +61,9 @@ final class Traffic: Sendable {
     // MARK: - Reads
 
     /// A visitor looks at some pages; one in three logs in, and one in five reloads what does not come at once.
-    private func visit(mayLeave: Bool, _ random: inout SeededGenerator) async throws {
+    @Sendable private func visit(_ random: inout SeededGenerator) async throws {
         let (replica, user) = (random.number(in: 1...Fleet.size), random.number(in: 1...1000))
-        let (end, isImpatient) = (History.now + Shop.retention / 2, random.chance(0.2) && mayLeave)
+        let (end, isImpatient) = (History.now + Shop.retention / 2, random.chance(0.2))
         var login: (user: Int, session: String)?
         if random.chance(0.3) {
             let (call, answer) = await self.fleet.call(
@@ -150,18 +146,17 @@ final class Traffic: Sendable {
                 let request: ShopRequest = random.chance(0.8) ? .payment(number, from: account) : .message(number)
                 group.addTask { [generator = random.fork()] in
                     var random = generator
-                    try await self.submit(request, mayLeave: mix.hasImpatientClients, &random)
+                    try await self.submit(request, &random)
                 }
             }
         }
     }
 
     /// Repeats a request when the answer says so, when none came, and sometimes after a success, as a queue does.
-    private func submit(_ request: ShopRequest, mayLeave: Bool, _ random: inout SeededGenerator) async throws {
+    private func submit(_ request: ShopRequest, _ random: inout SeededGenerator) async throws {
         let end = History.now + Shop.retention - 2 * Fleet.patience
         while History.now < end {
-            var patience = random.chance(0.1) ? random.shortPatience() : random.chance(0.3) ? 1 : Fleet.patience
-            if !mayLeave { patience = Fleet.patience }
+            let patience = random.chance(0.1) ? random.shortPatience() : random.chance(0.3) ? 1 : Fleet.patience
             switch await self.fleet.call(request, at: random.number(in: 1...Fleet.size), leavingAfter: patience).call
                 .outcome
             {

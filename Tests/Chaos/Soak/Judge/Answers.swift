@@ -45,7 +45,8 @@ extension Judge {
                 call.time.lowerBound - commit > Self.delay
             else { return nil }
             let events = [Event("sale \(count + 1) is committed", at: commit), Event(call)]
-            return Finding("a change of a busy table is seen late; \(Manual.delay.citation)", events)
+            let limit = self.limit(ofStaleness: call.time.lowerBound - commit, at: commit)
+            return Finding("a change of a busy table is seen late; \(Manual.delay.citation)", events, allowedBy: limit)
         }
     }
 
@@ -63,11 +64,12 @@ extension Judge {
             let lacksReader =
                 answer.row.table.isWatched && answer.staleness < 5
                 && faults.contains { if case .kill = $0.kind { true } else { false } }
+            let ofSlowStore = self.limit(ofStaleness: answer.staleness, at: commit)
             let subject = answer.row.table.isWatched ? "a change that the feed follows" : "a removal"
             return Finding(
                 "\(subject) is seen late; \(Manual.delay.citation)",
                 events,
-                allowedBy: isLost ? .lostMessage : lacksReader ? .killedReader : nil
+                allowedBy: isLost ? .lostMessage : lacksReader ? .killedReader : ofSlowStore
             )
         }
     }
@@ -109,7 +111,12 @@ extension Judge {
         let refusals = self.history.refusals.filter {
             !self.isAllSlow(during: $0...$0) && self.faults(during: $0...$0).isEmpty
         }
-        return processes + calls.compactMap(self.failure)
+        let timeouts = self.timeoutsOfSlowStore()
+        let failures = calls.compactMap { call in
+            guard timeouts.contains(call.id) else { return self.failure(of: call) }
+            return Finding("a call times out", [Event(call)], allowedBy: .slowCalls)
+        }
+        return processes + failures
             + refusals.map { Finding("a read is refused without a rush", [Event("a replica is full", at: $0)]) }
     }
 
@@ -134,7 +141,7 @@ extension Judge {
     private func hasLeftAttempt(before call: History.Call) -> Bool {
         let start = call.time.lowerBound
         return self.history.calls.contains {
-            $0.outcome == .left && (start - Self.delay...start).contains($0.time.upperBound)
+            [.left, .unanswered].contains($0.outcome) && (start - Self.delay...start).contains($0.time.upperBound)
                 && $0.request.path == call.request.path
         }
     }

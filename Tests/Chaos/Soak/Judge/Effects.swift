@@ -91,12 +91,11 @@ extension Judge {
             let wasInterrupted = self.history.incidents.contains {
                 $0.kind != .bulkImport && $0.time.overlaps(time...time + Shop.lease)
             }
-            let isAtomic = self.history.commitsRecords && !self.hasPreviousVersion(during: time...time + Shop.lease)
             let event = Event("\(job) runs a second time for this time", at: time)
             return Finding(
                 "a run that has committed is repeated",
                 [event],
-                allowedBy: wasInterrupted && !isAtomic ? .restartedRun : nil
+                allowedBy: wasInterrupted && !self.history.commitsRecords ? .restartedRun : nil
             ).atAnySpeed
         }
     }

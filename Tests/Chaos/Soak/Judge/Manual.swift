@@ -8,6 +8,7 @@ enum Manual: CaseIterable, Sendable {
     case crashAfterPayment, unrecordedMessage, failedMessage, keyInUse
     case jitter, cancelledLoad, loadsInOutage, emptiedTier, loadsAfterGap, errorBackoff, loadLease, mixedVersions
     case deadHolder, recovery, skippedTime, restartedRun, pool, remainsOfLock, removedKey, lostLock, unfairQueue
+    case slowCalls, slowChanges
 
     private var source: (page: String, sentence: String) {
         switch self {
@@ -43,6 +44,9 @@ enum Manual: CaseIterable, Sendable {
         case .pool: ("Stores/PostgreSQL.md", "in an outage a process has at most `pool_size` + 1 backends")
         case .remainsOfLock: ("Operations/Production.md", "a row for about 10 s, and one for a minute")
         case .removedKey: ("Operations/Production.md", "A removed key stays in the store for about an hour")
+        case .slowCalls:
+            ("Operations/Production.md", "While the store answers slowly, such calls can reach their timeouts")
+        case .slowChanges: ("Operations/Production.md", "a change can take up to 60 round trips")
         case .unfairQueue: ("Stores/RedisFailover.md", "Redlock has no fair queue")
         case .lostLock: ("Operations/Monitoring.md", "one has lost a lock in the last minute")
         }

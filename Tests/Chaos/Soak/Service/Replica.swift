@@ -59,21 +59,15 @@ enum Replica {
             try ledger.addJobsOfBackOffice(replica: number, databaseURL: database)
         }
 
-        let changes = try PostgresChangeFeed(PostgresPool(url: feed), watching: tables)
-        #if PreviousVersion
-        let services: [any Service] = [holdfast, ChangeFeedInvalidator(changes, invalidating: caches)]
-        #else
-        let services: [any Service] = [holdfast]
         if store == feed {
             try holdfast.follow(tables, invalidating: caches)
         } else {
-            try holdfast.follow(changes, invalidating: caches)
+            try holdfast.follow(PostgresChangeFeed(PostgresPool(url: feed), watching: tables), invalidating: caches)
         }
-        #endif
         try await Application(
             router: router,
             configuration: .init(address: .hostname("127.0.0.1", port: port)),
-            services: services,
+            services: [holdfast],
             logger: logger
         ).runService()
     }

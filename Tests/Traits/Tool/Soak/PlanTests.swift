@@ -38,10 +38,11 @@ struct PlanTests {
         }
     }
 
-    @Test("The short run and an upgrade have no day of pressure", arguments: ["SHORT=yes", "FROM=abc"])
-    func otherDays(argument: String) throws {
-        #expect(try self.settings(argument).days == [.faults])
-        #expect(throws: Failure.self) { try self.settings("\(argument) PRESSURE=rush") }
+    @Test("The short run has both days, and an upgrade no day of pressure")
+    func otherDays() throws {
+        #expect(try self.settings("SHORT=yes").days == [.faults, .pressure])
+        #expect(try self.settings("FROM=abc").days == [.faults])
+        #expect(throws: Failure.self) { try self.settings("FROM=abc PRESSURE=rush") }
     }
 
     private func settings(_ arguments: String) throws -> Settings {

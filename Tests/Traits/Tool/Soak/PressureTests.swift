@@ -53,8 +53,20 @@ struct PressureTests {
         #expect(self.broken == [])
         self.call(request, at: 107.1, taking: 2.1, number: 1)
         #expect(self.broken == ["fresh", "keeps working"])
-        self.apply([.table, .latency])
+        self.apply([.table, .processor])
         #expect(self.broken == ["fresh"])
+    }
+
+    @Test("A slow store excuses a change that is up to 12 s later, and timeouts of up to a fifth of the calls")
+    mutating func slowStore() {
+        self.apply([.table, .latency])
+        self.history.sales = [100, 105]
+        self.call(ShopRequest(path: "/sales"), at: 118.9, number: 1)
+        for second in 101...110 { self.call(Self.login, at: Double(second), taking: 2, outcome: .unanswered) }
+        #expect(self.broken == [])
+        self.call(ShopRequest(path: "/sales"), at: 119.1, number: 1)
+        self.call(Self.login, at: 115, taking: 2, outcome: .unanswered)
+        #expect(Set(self.broken) == ["fresh", "available"])
     }
 
     @Test("All tasks of a job finish; a slowdown excuses those that are late, and none that fail")
