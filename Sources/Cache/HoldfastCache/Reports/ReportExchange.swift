@@ -131,17 +131,22 @@ package struct ReportExchange: Sendable {
 
     /// Stores a report in the slot of the last one, or in a free slot.
     ///
-    /// Each write has a condition, so that one that arrives late cannot replace a farewell.
+    /// Each write has a condition, so that one that arrives late cannot replace a farewell. Only a slot that refuses the
+    /// version that it shows is written without one, as on a Redis that has lost changes in a restart or a failover.
     package func store(_ report: ProcessReport, in slot: ReportSlot, for ttl: Duration) async throws {
         var report = report
         var payload = try Self.encoded(report)
         while payload.count > Self.largestReport, report.shorten() { payload = try Self.encoded(report) }
+        var refused: (key: String, version: UInt64)?
         for _ in 0..<Self.attempts {
-            guard let (key, version) = try await self.find(slot, of: report.id) else { break }
-            guard slot.beginWrite(to: key, isFarewell: report.ended == true) else { return }
-            if let written = try await self.write(payload, to: key, for: ttl, if: .version(version)) {
+            guard let found = try await self.find(slot, of: report.id) else { break }
+            guard slot.beginWrite(to: found.key, isFarewell: report.ended == true) else { return }
+            let isRefusedAgain = refused.map { $0 == found } ?? false
+            let condition: TierWrite.Condition = isRefusedAgain ? .always : .version(found.version)
+            if let written = try await self.write(payload, to: found.key, for: ttl, if: condition) {
                 return slot.confirm(version: written)
             }
+            refused = found
         }
         throw CacheError(.conflict, "no slot for a report was free; a tier has \(Self.reportKeys.count)")
     }

@@ -195,6 +195,25 @@ struct FailoverTests {
         #expect(try await Self.find("k", at: pair.url) == nil)
     }
 
+    @Test func `a process replaces its report that a master has read from a snapshot`() async throws {
+        let pair = try await Pair()
+        let tier = try CacheEntry.tier(pair.url)
+        let exchange = try #require(ReportExchange(tier))
+        let slot = ReportSlot()
+        var report = try CacheService().reportForOperators(id: "a")
+        try await withCacheService(tier: tier) { _ in
+            try await exchange.store(report, in: slot, for: .seconds(600))
+            try pair.master.execute("SAVE")
+            pair.master.kill()
+            try await pair.master.start()
+            try await eventually { (try? await exchange.reports()) != nil }
+            report.ended = true
+            try await exchange.store(report, in: slot, for: .seconds(600))
+            let reports = try await exchange.reports()
+            #expect(reports.filter { $0.id == "a" }.map(\.ended) == [true])
+        }
+    }
+
     @Test(arguments: [false, true])
     func `a former master confirms no value, and still answers other reads`(isDemoted: Bool) async throws {
         let pair = try await Pair()
