@@ -8,7 +8,7 @@ enum Manual: CaseIterable, Sendable {
     case crashAfterPayment, unrecordedMessage, failedMessage, keyInUse
     case jitter, cancelledLoad, loadsInOutage, emptiedTier, loadsAfterGap, errorBackoff, loadLease, mixedVersions
     case deadHolder, recovery, skippedTime, restartedRun, pool, remainsOfLock, removedKey, lostLock, unfairQueue
-    case slowCalls, slowChanges
+    case repeatedRemoval, slowCalls, slowChanges
 
     private var source: (page: String, sentence: String) {
         switch self {
@@ -44,6 +44,7 @@ enum Manual: CaseIterable, Sendable {
         case .pool: ("Stores/PostgreSQL.md", "in an outage a process has at most `pool_size` + 1 backends")
         case .remainsOfLock: ("Operations/Production.md", "a row for about 10 s, and one for a minute")
         case .removedKey: ("Operations/Production.md", "A removed key stays in the store for about an hour")
+        case .repeatedRemoval: ("Cache/Sharing.md", "A repeated removal also drops newer entries")
         case .slowCalls:
             ("Operations/Production.md", "While the store answers slowly, such calls can reach their timeouts")
         case .slowChanges: ("Operations/Production.md", "a change can take up to 60 round trips")
