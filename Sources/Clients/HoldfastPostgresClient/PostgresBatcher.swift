@@ -48,7 +48,7 @@ package final class PostgresBatcher: Sendable {
         var queue: ArraySlice<Job> = []
 
         /// Moves waiting jobs to a statement until that is full.
-        mutating func fill(_ jobs: inout [Job]) {
+        mutating func fill(_ jobs: inout [Job], upTo mostCommands: Int) {
             var commands = jobs.reduce(0) { $0 + $1.commands.count }
             var bytes = jobs.reduce(0) { $0 + $1.bytes }
             while commands < mostCommands, bytes < mostBytes, let job = self.queue.popFirst() {
@@ -60,8 +60,7 @@ package final class PostgresBatcher: Sendable {
         }
     }
 
-    /// The commands and the bytes from which no further caller joins a statement.
-    private static let mostCommands = 128
+    /// The bytes from which no further caller joins a statement.
     private static let mostBytes = 1 << 20
     private static let mostYields = 4
 
@@ -71,6 +70,11 @@ package final class PostgresBatcher: Sendable {
     private let gathers: Bool
     private let run: Run
     private let state = Mutex(State())
+
+    /// The commands from which no further caller joins a statement.
+    ///
+    /// A statement of locks keeps their rows until its flush. Caches need more commands, or a crowd outruns a slow server.
+    private var mostCommands: Int { self.priority == .cache ? 512 : 128 }
 
     /// Creates a batcher.
     ///
@@ -113,7 +117,7 @@ package final class PostgresBatcher: Sendable {
             if self.gathers { await self.gather(into: &jobs) }
             var turn: PostgresTurn?
             if let pool = self.pool { turn = await PostgresTurn(in: pool, priority: self.priority) }
-            self.state.withLock { $0.fill(&jobs) }
+            self.state.withLock { $0.fill(&jobs, upTo: self.mostCommands) }
             return try await self.lead(jobs, in: turn).get()
         }
     }
@@ -123,7 +127,7 @@ package final class PostgresBatcher: Sendable {
         for _ in 0..<Self.mostYields {
             let count = jobs.count
             await Task.yield()
-            self.state.withLock { $0.fill(&jobs) }
+            self.state.withLock { $0.fill(&jobs, upTo: self.mostCommands) }
             guard jobs.count > count else { return }
         }
     }
@@ -179,7 +183,7 @@ package final class PostgresBatcher: Sendable {
         let isOutage = if case .failure(let failure) = outcome { failure.endsSession } else { false }
         let next = self.state.withLock { state in
             var jobs = isOutage ? Array(exchange(&state.queue, with: [])) : []
-            state.fill(&jobs)
+            state.fill(&jobs, upTo: self.mostCommands)
             state.isSending = !jobs.isEmpty && !isOutage
             return jobs
         }

@@ -65,6 +65,20 @@ struct BatcherTests {
         }
     }
 
+    @Test func `a slow server gets the commands of 512 readers in one statement`() throws {
+        try simulate { clock in
+            let batcher = PostgresBatcher { batch in
+                try? await clock.sleep(for: .seconds(1))
+                return Array(repeating: "\(batch.count)", count: batch.count)
+            }
+            var sizes: Set<String> = []
+            for caller in (0...512).map({ _ in Task.simulated { try await batcher.send(["get"]) } }) {
+                sizes.formUnion(try await caller.value)
+            }
+            #expect(sizes == ["1", "512"])
+        }
+    }
+
     @Test func `equal commands are sent once, and each caller gets their row`() async throws {
         let batcher = PostgresBatcher(gathers: true, mergesEqualCommands: true) { batch in
             let commands = batch.lines.parts(between: "\n")
