@@ -125,7 +125,7 @@ extension Judge {
         if case .failed(let status, let text, _) = call.outcome {
             // A lost session is judged with the answers.
             if status == 401 { return nil }
-            if status == 409, self.hasLeftAttempt(before: call) {
+            if status == 409, self.hasLeftAttempt(before: call, within: Self.delay) {
                 return Finding("a key is in use", [Event(call)], allowedBy: .keyInUse)
             }
             kind = "a call fails with \(status) \(text)"
@@ -138,11 +138,13 @@ extension Judge {
         )
     }
 
-    private func hasLeftAttempt(before call: History.Call) -> Bool {
+    /// Returns whether a client has given up the same payment or message in the seconds before a call.
+    func hasLeftAttempt(before call: History.Call, within seconds: Double) -> Bool {
         let start = call.time.lowerBound
-        return self.history.calls.contains {
-            [.left, .unanswered].contains($0.outcome) && (start - Self.delay...start).contains($0.time.upperBound)
-                && $0.request.path == call.request.path
-        }
+        return call.request.key != nil
+            && self.history.calls.contains {
+                [.left, .unanswered].contains($0.outcome) && (start - seconds...start).contains($0.time.upperBound)
+                    && $0.request.path == call.request.path
+            }
     }
 }

@@ -153,7 +153,11 @@ extension Judge {
         let timeouts = slow.flatMap { episode in
             let calls = self.history.calls.filter { $0.time.overlaps(episode.time) && !$0.request.mayFail }
             let failed = calls.filter(\.hasFailed)
-            return failed.count * 5 > calls.count ? [] : failed.filter { $0.time.length >= Self.shortestTimeout }
+            guard failed.count * 5 <= calls.count else { return [History.Call]() }
+            // An attempt that its client has left can still run, and turn the next one away.
+            return failed.filter {
+                $0.time.length >= Self.shortestTimeout || self.hasLeftAttempt(before: $0, within: Shop.lease)
+            }
         }
         return Set(timeouts.map(\.id))
     }

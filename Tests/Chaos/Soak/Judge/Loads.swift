@@ -19,7 +19,8 @@ extension Judge {
             for row in load.rows { loads[row, default: []].append(load) }
         }
         var cancellations: [History.RowID: [Reason]] = [:]
-        for call in self.history.calls where [.left, .unanswered].contains(call.outcome) {
+        let timeouts = self.timeoutsOfSlowStore()
+        for call in self.history.calls where [.left, .unanswered].contains(call.outcome) || timeouts.contains(call.id) {
             // The query of a load that was cancelled can reach the database after that of the next load.
             let reason = Reason(time: call.time.extended(by: Self.timeToReact), loads: 1, allowedBy: .cancelledLoad)
             for row in call.request.rows { cancellations[row, default: []].append(reason) }
