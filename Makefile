@@ -162,7 +162,7 @@ soak: ## Judge a service that uses all parts together, under faults and pressure
 		"ONLY=$(ONLY)" "SEED=$(SEED)" "DURATION=$(DURATION)" "DAYS=$(DAYS)" "PRESSURE=$(PRESSURE)" "FROM=$(FROM)" \
 		PAGE=$(if $(filter yes,$(WRITE)),Docs/Internals/Testing.md)
 
-check-soak: ## Run that service on PostgreSQL with the checks that hold at any speed, after `make traits ALSO=fault,soak` (1 minute)
+check-soak: ## Run that service on PostgreSQL with the checks that hold at any speed, after `make traits ALSO=fault,soak` (2 minutes)
 	@exec "$(TRAITS_BUILD)/debug/HoldfastChaos" soak "$(TRAITS_BUILD)/debug/SoakShop" "$(TRAITS_BUILD)/debug/holdfast" \
 		ONLY=postgres SHORT=yes SEED=1
 
