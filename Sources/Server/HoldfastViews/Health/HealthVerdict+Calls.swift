@@ -39,15 +39,16 @@ extension HealthVerdict {
         asFor lock: String?
     ) {
         let isRequest = kind == CallKind.acquisition.name
-        self.add(
+        var problem = HealthProblem(
             isRequest ? .requestsFail : .callsFail,
             of: subject,
             saying: "\(Self.title(of: kind)) \(Self.describe([calls], in: process.name))"
                 + (lock.map { ", as for '\($0)'" } ?? ""),
-            next: isRequest && calls.isWaiting ? Self.adviceOnHolder : "read the log of \(process.name)",
-            failures: calls.failuresInARow(of: kind),
-            witness: process.name
+            next: isRequest && calls.isWaiting ? Self.adviceOnHolder : "read the log of \(process.name)"
         )
+        problem.failures = calls.failuresInARow(of: kind)
+        problem.witness = process.name
+        self.add(problem)
     }
 
     mutating func judgeCalls(of cache: String, in users: [User]) {
@@ -77,14 +78,15 @@ extension HealthVerdict {
             case .writeBehind: next += "the changes of \(first) wait in its queue"
             default: next = "look up the error in the manual; the callers in \(first) get its message"
             }
-            self.add(
+            var problem = HealthProblem(
                 name == CallKind.load.name ? .loadsFail : .callsFail,
                 of: .cache(cache),
                 saying: "\(Self.title(of: name)) of the cache '\(cache)' \(text)",
-                next: next,
-                failures: failures,
-                witness: first
+                next: next
             )
+            problem.failures = failures
+            problem.witness = first
+            self.add(problem)
         }
     }
 

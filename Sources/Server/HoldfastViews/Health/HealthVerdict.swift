@@ -112,14 +112,14 @@ package struct HealthVerdict: Sendable {
         of subject: HealthProblem.Subject,
         saying summary: String,
         next: String,
-        failures: Int = 1,
-        witness: String? = nil
+        failures: Int = 1
     ) {
         var problem = HealthProblem(kind, of: subject, saying: summary, next: next)
         problem.failures = failures
-        problem.witness = witness
-        self.problems.append(problem)
+        self.add(problem)
     }
+
+    mutating func add(_ problem: HealthProblem) { self.problems.append(problem) }
 
     /// Adds a problem unless all of a part was seen lately.
     private mutating func require<Value>(
