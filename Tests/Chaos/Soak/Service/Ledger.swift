@@ -40,8 +40,11 @@ struct Ledger {
                     // The lock of the account comes before the effect, which the middleware cannot know.
                     return try error.response(from: request, context: context)
                 }
-                // As for sending a receipt, so that kills fall between the commit and the response.
+                // As for sending a receipt, so that kills fall between the commit and the response. In 0.4 the
+                // commit has no record, so a handler must not throw after it.
+                #if !PreviousVersion
                 if self.hasLocks { try await Task.sleep(for: .milliseconds(100)) }
+                #endif
                 return Response(status: .created)
             }
         router.post("messages/:key") { request, context in
