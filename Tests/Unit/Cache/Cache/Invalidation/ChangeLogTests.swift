@@ -48,9 +48,9 @@ struct ChangeLogTests {
             link.isCut.withLock { $0 = isCutOff }
             var tier = ForwardingTier(inner: self.shared.tier)
             tier.beforeRead = link.check
-            tier.beforeWrite = { key in
+            tier.beforeWrite = { namespace in
                 try await link.check()
-                if key.hasPrefix("feed/") { link.renewals.next() }
+                if namespace == ClaimRecords.namespace { link.renewals.next() }
             }
             tier.beforeInvalidation = link.check
             try await withCacheService(CacheService(tier: tier, bus: self.shared.bus, clock: self.shared.clock)) {
@@ -139,6 +139,7 @@ struct ChangeLogTests {
                 try await clock.sleep(for: .seconds(5))
                 try await database.withProcess { second in
                     try await clock.sleep(for: .seconds(60))
+                    #expect(first.link.renewals.value > 20)
                     #expect(second.link.renewals.value == 0)
                 }
             }
