@@ -55,7 +55,8 @@ struct Monitor: Sendable {
         let command = [program, "serve", "--listen", "127.0.0.1:\(self.port.number)", "--alerts-command", alerts]
         // The replicas install and migrate the tables.
         let environment = servers.environment(of: "serve", installs: false)
-        self.jobsCommand = environment + [program, "jobs", "--format", "json"]
+        // The judge counts connections by the name of their process.
+        self.jobsCommand = servers.environment(of: "jobs", installs: false) + [program, "jobs", "--format", "json"]
         self.jobsFile = "\(directory)/jobs.json"
         self.server = try ChildProcess("/usr/bin/env", arguments: environment + command, log: "\(directory)/serve.log")
     }

@@ -12,6 +12,11 @@ extension Judge {
         let allowedBy: Manual?
     }
 
+    /// The seconds from a load until its row is stale; see ``Manual/jitter``.
+    ///
+    /// The TTL may count from the moment before the query was sent.
+    private static let shortestLife = 0.9 * Shop.timeToLive - 1
+
     /// A row is loaded again only after its TTL, after a change of it, or as the manual allows.
     func shieldsSource() -> [Finding] {
         var loads: [History.RowID: [History.Load]] = [:]
@@ -39,7 +44,18 @@ extension Judge {
                 of: row,
                 in: loads,
                 despite: self.changes(of: row) + (cancellations[row] ?? []) + removals + incidents
+                    + self.slowRefreshes(among: loads)
             )
+        }
+    }
+
+    /// A slow store can let the refresh of a stale row time out, which no client sees.
+    private func slowRefreshes(among loads: [History.Load]) -> [Reason] {
+        zip(loads, loads.dropFirst()).compactMap { before, refresh in
+            let time = refresh.time...refresh.time
+            let isStale = (Self.shortestLife..<Shop.timeToLive + Shop.staleTime).contains(refresh.time - before.time)
+            guard isStale, self.slowStore(during: time) != nil else { return nil }
+            return Reason(time: time, loads: 1, allowedBy: .timedOutLoad)
         }
     }
 
@@ -78,8 +94,7 @@ extension Judge {
         // Each load uses the reason that ends first, and so leaves to the next load all that it could use.
         var reasons = reasons.sorted { $0.time.upperBound < $1.time.upperBound }
         return zip(loads, loads.dropFirst()).compactMap { before, again in
-            // The TTL may count from the moment before the query was sent; Manual.jitter.
-            guard again.time - before.time < 0.9 * Shop.timeToLive - 1 else { return nil }
+            guard again.time - before.time < Self.shortestLife else { return nil }
             let time = before.time...again.time
             let events = [before, again].map { Event("\(row) is loaded, in a query for \($0.rows.count)", at: $0.time) }
             if let index = reasons.firstIndex(where: { $0.loads > 0 && $0.time.overlaps(time) }) {

@@ -8,7 +8,7 @@ enum Manual: CaseIterable, Sendable {
     case crashAfterPayment, unrecordedMessage, failedMessage, keyInUse
     case jitter, cancelledLoad, loadsInOutage, emptiedTier, loadsAfterGap, errorBackoff, loadLease, mixedVersions
     case deadHolder, recovery, skippedTime, restartedRun, pool, remainsOfLock, removedKey, lostLock, unfairQueue
-    case repeatedRemoval, slowCalls, slowChanges
+    case repeatedRemoval, slowCalls, slowChanges, timedOutLoad
 
     private var source: (page: String, sentence: String) {
         switch self {
@@ -48,6 +48,8 @@ enum Manual: CaseIterable, Sendable {
         case .slowCalls:
             ("Operations/Production.md", "While the store answers slowly, such calls can reach their timeouts")
         case .slowChanges: ("Operations/Production.md", "a change can take up to 60 round trips")
+        case .timedOutLoad:
+            ("Cache/Sharing.md", "If the loading process is cancelled or times out, another one takes over")
         case .unfairQueue: ("Stores/RedisFailover.md", "Redlock has no fair queue")
         case .lostLock: ("Operations/Monitoring.md", "one has lost a lock in the last minute")
         }

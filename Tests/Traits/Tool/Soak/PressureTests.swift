@@ -69,6 +69,21 @@ struct PressureTests {
         #expect(Set(self.broken) == ["fresh", "available"])
     }
 
+    @Test("A slow store excuses one further load after the refresh of a stale row")
+    mutating func slowRefresh() {
+        func loads(at times: Double...) -> [History.Load] {
+            times.map { History.Load(time: $0, rows: [History.RowID(table: .stock, id: 1)]) }
+        }
+        self.history.loads = loads(at: 65, 108, 110)
+        #expect(self.broken == ["shields the source"], "the store is not slow")
+        self.apply([.latency])
+        #expect(self.broken == [])
+        self.history.loads = loads(at: 65, 108, 110, 112)
+        #expect(self.broken == ["shields the source"], "a refresh excuses one load")
+        self.history.loads = loads(at: 40, 108, 110)
+        #expect(self.broken == ["shields the source"], "a client has waited for that load")
+    }
+
     @Test("All tasks of a job finish; a slowdown excuses those that are late, and none that fail")
     mutating func tasks() {
         var batch = Shop.Batch()
