@@ -551,7 +551,7 @@ extension CacheService {
             nextSweep = now.after(self.configuration.sweepInterval)
             for cache in self.caches { cache.sweep() }
             revalidation.advance(to: now, in: self)
-            self.reportHealth()
+            self.reportHealth(isStarting: now < start.after(self.configuration.startupTimeout))
             guard now >= nextReport else { continue }
             nextReport = now.after(self.configuration.reportInterval)
             self.observer?.report(self.report())

@@ -27,7 +27,8 @@ public struct CacheServiceConfiguration: Sendable {
     ///
     /// 10 s by default.
     ///
-    /// After this time the caller gets ``CacheError/Code/notRunning``.
+    /// After this time the caller gets ``CacheError/Code/notRunning``. A bus also has this time for its first
+    /// connection, before the observer is told that it does not work.
     public var startupTimeout: Duration = .seconds(10)
     /// How long a graceful shutdown waits for loads, writes, removals and messages in progress.
     ///

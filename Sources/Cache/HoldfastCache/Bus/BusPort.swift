@@ -43,6 +43,8 @@ final class BusPort: Sendable {
         var sendError: (any Error)?
         /// Why the bus has ended since it last listened.
         var runError: (any Error)?
+        /// Whether the bus has neither listened nor been interrupted yet.
+        var isConnecting = true
         /// The tasks that wait until the bus listens.
         var waiters: [Wakeup] = []
     }
@@ -81,6 +83,9 @@ final class BusPort: Sendable {
 
     /// Whether messages of other processes arrive.
     var isListening: Bool { self.listening.load(ordering: .relaxed) }
+
+    /// Whether the first attempt to connect is in progress, and nothing has failed.
+    var isConnecting: Bool { self.state.withLock { $0.isConnecting && $0.sendError == nil } }
 
     /// Why messages cannot be sent or do not arrive; `nil` if the bus works.
     var error: (any Error)? {
@@ -194,6 +199,7 @@ final class BusPort: Sendable {
     private func listen(_ events: AsyncStream<CacheBusEvent>, onUpdate: @Sendable (Update) -> Void) async {
         var sequences = BusSequences()
         for await event in events {
+            defer { self.state.withLock { $0.isConnecting = false } }
             if self.hasDropped.exchange(false, ordering: .relaxed) { onUpdate(.messagesLost(.gap)) }
             switch event {
             case .listening:

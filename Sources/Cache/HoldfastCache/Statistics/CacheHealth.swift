@@ -56,9 +56,13 @@ extension CacheService {
     }
 
     /// Tells the observer which parts have stopped working or work again.
-    func reportHealth() {
+    ///
+    /// While the service starts, a bus that is only slow to connect has not stopped working.
+    func reportHealth(isStarting: Bool) {
         guard self.observer != nil || self.failureLog != nil else { return }
-        let failures = self.failures
+        let awaitsBus = isStarting && self.bus?.isConnecting == true
+        var failures = self.failures
+        if awaitsBus { failures[.bus] = nil }
         let before = self.state.withLock { state in
             defer { state.failing = Set(failures.keys) }
             return state.failing

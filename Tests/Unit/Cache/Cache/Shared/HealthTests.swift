@@ -38,6 +38,22 @@ struct HealthTests {
         }
     }
 
+    /// A bus that listens when a test says so.
+    private final class SlowBus: CacheBus {
+        private let subscriber = Mutex<(@Sendable (CacheBusEvent) -> Void)?>(nil)
+
+        func connect() { self.subscriber.withLock { $0 }?(.listening) }
+
+        func run() {}
+
+        func publish(_ message: [UInt8]) {}
+
+        func subscribe(_ onEvent: @escaping @Sendable (CacheBusEvent) -> Void) -> SignalSubscription {
+            self.subscriber.withLock { $0 = onEvent }
+            return SignalSubscription {}
+        }
+    }
+
     private struct JobFailed: Error {}
 
     /// Runs a further process during a closure.
@@ -61,6 +77,25 @@ struct HealthTests {
                 #expect((service.failures[.bus] as? CacheError)?.message == "wrong password")
                 try await clock.sleep(for: .seconds(120))
                 #expect(service.isListening && observer.changes.all == ["bus down", "bus up"])
+            }
+        }
+    }
+
+    @Test(
+        "a bus that is slow to connect is reported only after the startup timeout",
+        arguments: [(8, []), (12, ["bus down", "bus up"])]
+    )
+    func slowStart(seconds: Int, changes: [String]) throws {
+        try simulate { clock in
+            let bus = SlowBus()
+            let observer = Observer()
+            let service = try CacheService(bus: bus, observer: observer, clock: clock)
+            try await withCacheService(service) { _ in
+                try await clock.sleep(for: .seconds(seconds))
+                #expect(service.failures[.bus] != nil)
+                bus.connect()
+                try await clock.sleep(for: .seconds(10))
+                #expect(observer.changes.all == changes)
             }
         }
     }
