@@ -10,7 +10,7 @@ enum Entrypoint {
         try LoggingSystem.bootstrap(from: &environment)
         let app = try await Application.make(environment)
         do {
-            guard let url = Environment.get("DATABASE_URL") else {
+            guard let url = Environment.get("DATABASE_URL"), !url.isEmpty else {
                 throw Abort(.internalServerError, reason: "DATABASE_URL is not set")
             }
             try await configure(app, databaseURL: url)

@@ -28,7 +28,8 @@ package enum IdempotencyKeyField {
         guard let key = Self.parse(value), (1...Self.maximumLength).contains(key.utf8.count) else {
             throw Rejection(
                 .badRequest,
-                message: "Idempotency-Key must be a string of 1 to \(Self.maximumLength) characters, such as a UUID"
+                message: "Idempotency-Key must have 1 to \(Self.maximumLength) ASCII characters, such as a UUID; "
+                    + "put a key with spaces, commas or semicolons in quotation marks"
             )
         }
         return key
