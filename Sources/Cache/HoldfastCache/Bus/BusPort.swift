@@ -199,7 +199,6 @@ final class BusPort: Sendable {
     private func listen(_ events: AsyncStream<CacheBusEvent>, onUpdate: @Sendable (Update) -> Void) async {
         var sequences = BusSequences()
         for await event in events {
-            defer { self.state.withLock { $0.isConnecting = false } }
             if self.hasDropped.exchange(false, ordering: .relaxed) { onUpdate(.messagesLost(.gap)) }
             switch event {
             case .listening:
@@ -207,9 +206,11 @@ final class BusPort: Sendable {
                 self.state.withLock { $0.runError = nil }
                 // From now on entries in memory are served without a check.
                 self.listening.store(true, ordering: .relaxed)
+                self.state.withLock { $0.isConnecting = false }
                 for waiter in self.state.withLock({ $0.waiters }) { waiter.wake(.signal) }
             case .interrupted:
                 self.listening.store(false, ordering: .relaxed)
+                self.state.withLock { $0.isConnecting = false }
                 onUpdate(.messagesLost(.interruption))
             case .message(let bytes):
                 guard let message = BusMessage(bytes) else {
