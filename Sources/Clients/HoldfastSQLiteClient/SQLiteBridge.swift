@@ -239,6 +239,9 @@ package final class SQLiteDatabase: @unchecked Sendable {
     /// Sets the size of the write-ahead log, in pages, at which a commit copies it into the file.
     package func copyLog(atPages pages: Int) { self.log.pointee.limit = Int32(pages) }
 
+    /// Whether the present transaction is one of ``runWithoutSleep(_:)``.
+    package var mustNotSleep: Bool { self.log.pointee.limit == .max }
+
     /// Runs transactions on a thread that must not wait for the disk or for other processes.
     ///
     /// Their commits do not copy the write-ahead log, however long it has become.

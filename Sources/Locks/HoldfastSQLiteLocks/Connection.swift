@@ -40,6 +40,8 @@ final class Connection: Sendable {
         var checked: Timestamp
         /// Whether no command has run since the file was opened.
         var isFresh = true
+        /// The first token for which the log has to be copied, so that a power failure cannot undo too many.
+        var flushLimit: Int64 = 0
     }
 
     /// The interval at which the connection checks that the write-ahead log was not replaced.
@@ -114,7 +116,9 @@ final class Connection: Sendable {
     /// - Returns: Whether the commands ran. They did not if the file is not open yet, if another process keeps it locked,
     ///   if the write-ahead log is due to be copied, and after an error.
     private func runWithoutSleep(_ jobs: [Job]) -> Bool {
-        let database = self.state.withLock { $0.open?.isFresh == false ? $0.open?.database : nil }
+        let database = self.state.withLock {
+            WallClock.microseconds < $0.open?.flushLimit ?? 0 ? $0.open?.database : nil
+        }
         return database?.runWithoutSleep { try self.complete(jobs) } ?? false
     }
 
@@ -167,13 +171,28 @@ final class Connection: Sendable {
                 }
             }
             if transaction.isSweepDue { try transaction.sweep() }
-            try database.run("COMMIT")
+            try self.commit(open)
             return (completions, transaction.signals)
         } catch {
             if database.isInsideTransaction { _ = try? database.run("ROLLBACK") }
             if database.isInsideTransaction { self.close() }
             throw error
         }
+    }
+
+    /// Commits, and copies the log into the file if the tokens have entered a new period.
+    private func commit(_ open: Open) throws {
+        let database = open.database
+        guard WallClock.microseconds >= open.flushLimit, !database.mustNotSleep,
+            let token = try database.integer("SELECT token FROM meta"), token >= open.flushLimit
+        else {
+            try database.run("COMMIT")
+            return
+        }
+        database.copyLog(atPages: 1)
+        defer { database.copyLog(atPages: Schema.checkpointPages) }
+        try database.run("COMMIT")
+        self.state.withLock { $0.open?.flushLimit = token - token % Schema.tokenPeriod + Schema.tokenPeriod }
     }
 
     private func send(_ signals: [LockTransaction.Addressed]) {

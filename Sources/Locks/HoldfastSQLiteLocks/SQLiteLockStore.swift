@@ -28,8 +28,9 @@ import Foundation
 ///
 /// The store does not coordinate several machines, and refuses a file on a network file system. It needs SQLite 3.37.
 ///
-/// Commits are written to the file, but not flushed to the disk. A power failure or a kernel crash ends all grants
-/// anyway, and the tokens then skip more numbers than the lost commits can have used.
+/// Commits are written to the file, but flushed to the disk only with the first grant in each period of about four
+/// seconds. A power failure or a kernel crash ends all grants anyway, and the tokens then skip more numbers than the
+/// lost commits can have used.
 ///
 /// The first command opens the file. If the file is unusable, the command throws, and the next command tries again.
 /// A command on a single lock takes about 30 µs and runs on the thread of its caller. The store has a thread of its own

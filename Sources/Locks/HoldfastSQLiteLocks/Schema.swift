@@ -17,9 +17,11 @@ enum Schema {
     static let applicationID: Int64 = 0x486F_6C64
     /// The number of tokens that are skipped after a reboot, which is more than a power failure can undo.
     ///
-    /// With `synchronous=NORMAL`, a power failure can undo the commits since the last checkpoint. These are at most
-    /// ``checkpointPages``, because each commit writes at least one page.
-    static let bootGap: Int64 = 1 << 20
+    /// With `synchronous=NORMAL`, a power failure can undo the commits since the last checkpoint. Tokens follow the
+    /// clock, so the first commit with a token in a new ``tokenPeriod`` makes a checkpoint.
+    static let bootGap = 2 * Self.tokenPeriod
+    /// The tokens of about four seconds.
+    static let tokenPeriod: Int64 = 1 << 22
     /// The size of the write-ahead log, in pages, at which it is copied into the file.
     ///
     /// It is 8 MiB, so that about 2000 commits share the cost of one `fsync`.

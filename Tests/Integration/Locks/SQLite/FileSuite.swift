@@ -270,6 +270,18 @@ struct FileSuite {
         #expect(next.rawValue > token.rawValue + 1_000_000_000_000)
     }
 
+    @Test func `a power failure cannot undo more tokens than a reboot skips`() async throws {
+        let store = self.sandbox.store()
+        let token = try #require(try await store.acquire(request("a")).token)
+        // The disk has the file without its log, from a boot whose clock was an hour ahead of the next one.
+        let disk = try Sandbox()
+        try FileManager.default.copyItem(atPath: self.sandbox.file, toPath: disk.file)
+        try disk.sql("UPDATE meta SET boot = 'another boot', token = token + 3600000000")
+        let next = try #require(try await disk.store().acquire(request("a")).token)
+        #expect(next.rawValue > token.rawValue + 3_600_000_000)
+        withExtendedLifetime(store) {}
+    }
+
     /// A cache that has to write without its lock takes the last token plus the time since then as the version.
     @Test func `a token has caught up with the clock`() async throws {
         let store = self.sandbox.store()
