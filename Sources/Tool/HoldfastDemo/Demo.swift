@@ -34,6 +34,8 @@ package struct Demo: Sendable {
     package var workers = 4
     /// The duration in seconds, at least 6.
     package var seconds = Self.usualSeconds
+    /// For how long the store keeps the lock of a dead worker beyond its lease.
+    package var session = Duration.zero
     /// The directory to index; `nil` stands for `./Sources` or the current directory.
     package var directory: String?
     /// The format of the output.
@@ -72,7 +74,13 @@ package struct Demo: Sendable {
                 message: "cannot index \(TerminalText.escaped(directory)): \(problem)"
             )
         }
-        let demo = DemoRun(workers: self.workers, seconds: self.seconds, directory: directory, format: self.format)
+        let demo = DemoRun(
+            workers: self.workers,
+            seconds: self.seconds,
+            session: self.session,
+            directory: directory,
+            format: self.format
+        )
         let (verdict, problems) = try await demo.run(on: store, scratch: scratch)
         for problem in problems { Output.note("demo: \(problem)") }
         try Output.line(self.json(verdict, scheme: store.scheme, isOK: problems.isEmpty).text)

@@ -9,8 +9,10 @@ import HoldfastSystem
 package struct DemoRun: Sendable {
     /// The number of workers.
     package let workers: Int
-    /// The duration in seconds.
+    /// The duration in seconds, if the script is done by then.
     package let seconds: Double
+    /// How long the script may take beyond that.
+    private let overtime: Duration
     /// The directory to index.
     package let directory: String
     /// The format of the output.
@@ -24,9 +26,11 @@ package struct DemoRun: Sendable {
     private static let timeout: Int64 = 5_000_000_000
 
     /// Creates a run.
-    package init(workers: Int, seconds: Double, directory: String, format: OutputFormat) {
+    package init(workers: Int, seconds: Double, session: Duration, directory: String, format: OutputFormat) {
         self.workers = workers
         self.seconds = seconds
+        // Two sessions have to end, each up to a tick late.
+        self.overtime = session * 4
         self.directory = directory
         self.format = format
     }
@@ -42,13 +46,14 @@ package struct DemoRun: Sendable {
     package func run(on store: DemoStore, scratch: String) async throws -> (verdict: DemoVerdict, problems: [String]) {
         let start = BootTime.now
         let end = start + Int64(self.seconds * 1e9)
+        let limit = end + self.overtime.nanoseconds
         var children: [GuardedChild] = []
         // All workers are killed at the end, also after an error; SIGKILL also ends a stopped worker.
         defer { for child in children { child.setDeadline(0) } }
         for number in 1...self.workers {
-            let worker = DemoWorker(number: number, directory: self.directory, scratch: scratch, end: end)
+            let worker = DemoWorker(number: number, directory: self.directory, scratch: scratch, end: limit)
             children.append(
-                try Program.worker(worker.arguments, store: store.url, deadline: end + Self.timeout)
+                try Program.worker(worker.arguments, store: store.url, deadline: limit + Self.timeout)
             )
         }
         let lockStore = try store.open()
@@ -102,6 +107,7 @@ package struct DemoRun: Sendable {
                 try view.news(Self.text(for: signal, worker: worker), at: BootTime.now)
             }
             if isOver { break }
+            if script.isDone, BootTime.now > end { try DemoWorker.endAll(scratch: scratch) }
             if ticks % Self.ticksPerStatus == 0 {
                 let status = try await service.status(of: DemoWorker.resource(scratch: scratch))
                 for (index, child) in children.enumerated() {

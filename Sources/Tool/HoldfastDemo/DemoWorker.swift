@@ -18,7 +18,7 @@ package struct DemoWorker: Sendable {
     package let directory: String
     /// The directory of the cache and the log.
     package let scratch: String
-    /// The time to end, in nanoseconds since boot.
+    /// The latest time to end, in nanoseconds since boot.
     package let end: Int64
 
     /// How long the cache is fresh.
@@ -53,6 +53,16 @@ package struct DemoWorker: Sendable {
     }
 
     private var log: DemoLog { DemoLog(path: "\(self.scratch)/log") }
+
+    private var isOver: Bool { BootTime.now >= self.end || access(Self.endMarker(self.scratch), F_OK) == 0 }
+
+    private static func endMarker(_ scratch: String) -> String { "\(scratch)/end" }
+
+    /// Tells all workers of a run to end before their latest time.
+    static func endAll(scratch: String) throws(CommandFailure) {
+        guard mkdir(Self.endMarker(scratch), 0o700) != 0, errno != EEXIST else { return }
+        throw CommandFailure(ExitStatus.software, message: "cannot end the workers of the demo: \(Errno.text)")
+    }
 
     /// The name of the cache, which is unique for each run, because all runs can share a store.
     private static func cache(_ scratch: String) -> String { "demo-\(scratch.split(separator: "/").last ?? "")" }
@@ -94,7 +104,7 @@ package struct DemoWorker: Sendable {
         }
         try await withCacheService(caches) { _ in
             var (requests, counted) = (Int64(0), Int64(0))
-            while BootTime.now < self.end {
+            while !self.isOver {
                 _ = try await cache.value(for: DemoTier.key) { context in
                     try await self.rebuild(context, tier: tier, leases: leases)
                 }
@@ -116,7 +126,7 @@ package struct DemoWorker: Sendable {
         tier: DemoTier,
         leases: DemoLeases
     ) async throws -> String {
-        guard BootTime.now < self.end else {
+        guard !self.isOver else {
             context.skipCaching()
             return context.stale?.value ?? ""
         }

@@ -31,11 +31,11 @@ package struct DemoCommand: AsyncParsableCommand {
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "How many seconds the demo lasts, at least 6 (default: 10, or three ZooKeeper sessions if that is longer).",
+            "How many seconds the demo lasts, at least 6. It goes on until both workers have been replaced.",
             valueName: "n"
         )
     )
-    var seconds: Double?
+    var seconds = Demo.usualSeconds
     @Option(
         name: .long,
         help: ArgumentHelp("The directory to index (default: ./Sources, or the current directory).", valueName: "path")
@@ -46,25 +46,6 @@ package struct DemoCommand: AsyncParsableCommand {
 
     /// Creates the command for the argument parser.
     package init() {}
-
-    /// The number of sessions that the demo needs: for the killed worker, the stopped worker and the rest.
-    private static let sessions: Double = 3
-
-    /// The duration of the demo on a store.
-    private func seconds(on url: StoreURL) throws -> Double {
-        guard let session = try StoreFactory.session(of: url) else { return self.seconds ?? Demo.usualSeconds }
-        let needed = (Self.sessions * session.inSeconds).rounded(.up)
-        guard let seconds = self.seconds else { return max(Demo.usualSeconds, needed) }
-        guard seconds >= needed else {
-            throw CommandFailure(
-                ExitStatus.configuration,
-                message:
-                    "a killed worker keeps its lock for its session of \(session.brief): use --seconds \(Int(needed)), "
-                    + "or a shorter session in the URL, such as ?session=2s&tick=500ms"
-            )
-        }
-        return seconds
-    }
 
     /// Runs the demo.
     package func run() async throws {
@@ -77,7 +58,8 @@ package struct DemoCommand: AsyncParsableCommand {
         }
         var demo = Demo()
         demo.workers = self.workers
-        demo.seconds = try self.seconds(on: url)
+        demo.seconds = self.seconds
+        demo.session = try StoreFactory.session(of: url) ?? .zero
         demo.directory = self.directory
         demo.format = self.output.format
         try await demo.run { scratch in

@@ -42,18 +42,15 @@ struct DemoTests {
     }
 
     @Test(.row("H1", "H2"))
-    func `holdfast demo works on ZooKeeper, and reports when its time is too short`() async throws {
+    func `holdfast demo works on ZooKeeper, and goes on until two sessions have ended`() async throws {
         let server = try await SharedServers.zooKeeper.value
         let store = "\(server.url)/\(SharedServers.uniqueName())"
         let result = try await self.run([
-            "demo", "--seconds", "15", "--store", "\(store)?session=2s&tick=200ms", "--workers", "3", "--format",
+            "demo", "--seconds", "6", "--store", "\(store)?session=4s&tick=200ms", "--workers", "3", "--format",
             "json",
             "--directory", self.directory.path,
         ])
         #expect(result.status == 0, "\(result.errors)")
         #expect(result.output.contains(#""demo":"ok""#))
-        let short = try await self.run(["demo", "--store", store, "--seconds", "10"])
-        #expect(short.status == 78)
-        #expect(short.errors.contains("--seconds 30"), "\(short.errors)")
     }
 }
