@@ -242,14 +242,15 @@ public struct StoreCapabilities: Sendable, Hashable, Codable {
     public var barges: Bool
     /// Whether a release makes the next waiter the holder.
     ///
-    /// Without hand-over, waiters are notified and send their requests again. The first request to arrive gets the
-    /// lock, so a waiter can starve.
+    /// Without hand-over, waiters are notified and send their requests again. A waiter that asks at the right
+    /// moment can then overtake an earlier one.
     public var handsOver: Bool
     /// For stores that tie locks to sessions: how long a holder can rely on its lock without hearing from the store.
     ///
     /// Longer leases are shortened to this value. Such a store ends a lease that is not renewed while the process
     /// lives. If the process dies, the lock ends with its session, which can be later than its lease. Grants cannot be
-    /// passed to another process. `nil` for stores whose locks have leases of their own.
+    /// passed to another process. `nil` for stores whose locks have leases of their own. The value can grow when the
+    /// store first connects and learns which sessions its servers grant.
     public var sessionLease: Duration?
     /// The shortest supported lease.
     public var minimumLease: Duration
@@ -263,6 +264,8 @@ public struct StoreCapabilities: Sendable, Hashable, Codable {
     package private(set) var commitsEachGrant: Bool?
     /// Whether the queue takes ``LockRequest/waited`` into account; `nil` if the store does not say.
     package private(set) var backdates: Bool?
+    /// The value to which ``sessionLease`` can grow; `nil` if it is fixed.
+    package var longestSessionLease: Duration?
     /// Tells a cache tier whether it is on the same server; `nil` if the store does not say.
     package var serverDigest: UInt64?
 

@@ -8,7 +8,7 @@ struct WaitNeed {
         let holdingWaiters: [Int]
     }
 
-    /// The requests before this one in the queue.
+    /// The requests before this one in the queue that it cannot overtake.
     private let before: Range<Int>
     /// Whether the request competes for a free lock instead of keeping its position in the queue.
     private let isBarging: Bool
@@ -43,7 +43,9 @@ struct WaitNeed {
             Obstacle(holder: holder, holdingWaiters: holder.reference.flatMap { holdingWaiters[$0] } ?? [])
         }
         self.isBarging = waiter.fairness == .barging
-        self.before = first..<(self.isBarging ? first : first + index)
+        // A waiting upgrade is first in the list, and keeps barging requests out too.
+        let upgrades = status.waiters[0].isUpgrade ? 1 : 0
+        self.before = first..<first + (self.isBarging ? min(upgrades, index) : index)
     }
 
     /// The requests that keep a grant for which this one waits, each with that grant.
@@ -80,4 +82,9 @@ struct WaitNeed {
         if let last = self.predecessor(among: needs), stuck[last] { return false }
         return self.obstacles.count { obstacle in obstacle.holdingWaiters.allSatisfy { !stuck[$0] } } >= self.goings
     }
+}
+
+extension Waiter {
+    /// Whether the request holds the lock in update mode, and waits to become exclusive.
+    package var isUpgrade: Bool { self.holding.contains(self.reference) }
 }

@@ -64,7 +64,7 @@ public final class LockService: Sendable {
     public var identity: ProcessIdentity { self.engine.identity }
 
     /// The features of the store.
-    public var capabilities: StoreCapabilities { self.engine.capabilities }
+    public var capabilities: StoreCapabilities { self.engine.store.capabilities }
 
     /// Runs the background work until the task is cancelled: renewals, deadlines and the wake-up of waiting requests.
     ///

@@ -23,6 +23,14 @@ package final class ScriptedStore: ConnectingStore, JobStore {
         package var beforePermits: (@Sendable () async throws -> Void)?
         /// Changes what somebody who looks for deadlocks is told.
         package var rewriteWaits: (@Sendable (OwnerID, [ResourceStatus]) -> [ResourceStatus])?
+        /// Runs before a wait is recorded, and before waits are read.
+        package var beforeWaits: (@Sendable () async throws -> Void)?
+        /// Whether requests wait in order; otherwise all of them barge.
+        package var keepsOrder = true
+        /// Whether a request keeps the place of its wait in the process, for services that are created afterwards.
+        package var backdates = true
+        /// To what the lease of a session can grow, for services that are created afterwards.
+        package var longestSessionLease: Duration?
         /// Says that locks end with their process, to services that are created afterwards.
         package var sessionLease: Duration?
         /// Runs before the record of a schedule is written; throwing makes the call fail without effect.
@@ -74,8 +82,20 @@ package final class ScriptedStore: ConnectingStore, JobStore {
     }
 
     package var capabilities: StoreCapabilities {
+        let script = self.script.withLock { $0 }
         var capabilities = self.base.capabilities
-        capabilities.sessionLease = self.script.withLock { $0.sessionLease }
+        if !script.backdates {
+            capabilities = StoreCapabilities(
+                name: capabilities.name,
+                scope: capabilities.scope,
+                modes: capabilities.modes,
+                converts: true,
+                showsWaits: true
+            )
+        }
+        capabilities.handsOver = script.keepsOrder
+        capabilities.sessionLease = script.sessionLease
+        capabilities.longestSessionLease = script.longestSessionLease
         return capabilities
     }
 
@@ -99,6 +119,9 @@ package final class ScriptedStore: ConnectingStore, JobStore {
     package func acquire(_ request: LockRequest) async throws -> AcquireReply {
         let script = self.note("acquire")
         try await script.beforeAcquire?(request)
+        var request = request
+        if !script.keepsOrder { request.fairness = .barging }
+        if !script.backdates { request.waited = .zero }
         let reply = try await self.base.acquire(request)
         try await script.afterAcquire?(request)
         return reply
@@ -140,11 +163,14 @@ package final class ScriptedStore: ConnectingStore, JobStore {
 
     package func waits(of owner: OwnerID, for resource: Resource) async throws -> [ResourceStatus] {
         let script = self.note("waits")
+        try await script.beforeWaits?()
         let found = await self.base.waits(of: owner, for: resource)
         return script.rewriteWaits?(owner, found) ?? found
     }
 
-    package func recordWait(of owner: OwnerID, for resource: Resource) async { _ = self.note("recordWait") }
+    package func recordWait(of owner: OwnerID, for resource: Resource) async throws {
+        try await self.note("recordWait").beforeWaits?()
+    }
 
     package func revoke(_ resource: Resource) async throws -> RevokeReply { await self.base.revoke(resource) }
     package func forceRelease(_ resource: Resource) async throws -> [Holder] { await self.base.forceRelease(resource) }

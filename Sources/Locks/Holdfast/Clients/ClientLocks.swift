@@ -103,16 +103,16 @@ package struct ClientLocks: Sendable {
     /// Makes a granted lock independent of this process, and describes it.
     private func accept(_ token: FencingToken, for request: LockRequest, sentAt: Engine.Instant) async throws -> Grant {
         try await self.engine.detach(request.key)
-        let validUntil = self.engine.timeline(request.lease, from: sentAt).validUntil
-        self.promise(until: LeaseInstant(validUntil))
+        let timeline = self.engine.timeline(request.lease, from: sentAt)
+        self.promise(until: timeline.end)
         return Grant(
             id: request.id,
             resource: request.resource,
             mode: request.mode,
             owner: request.owner,
             fencingToken: token,
-            lease: request.lease,
-            validUntil: validUntil
+            lease: timeline.lease,
+            validUntil: timeline.validUntil
         )
     }
 

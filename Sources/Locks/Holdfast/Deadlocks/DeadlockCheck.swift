@@ -4,20 +4,24 @@ import HoldfastCore
 import Synchronization
 
 extension Engine {
-    /// Makes the checks for deadlocks, one at a time, until the task is cancelled.
+    /// Makes the checks for deadlocks until the task is cancelled.
     func detectDeadlocks() async {
-        while await !self.deadlockEvent.wait().contains(.cancelled) {
-            let due = self.state.withLock { state in
-                defer { state.dueWatches = [] }
-                return state.dueWatches
+        await withDiscardingTaskGroup { group in
+            while await !self.deadlockEvent.wait().contains(.cancelled) {
+                while let batch = self.state.withLock({ $0.dueChecks.beginNext() }) {
+                    group.addTask {
+                        var check = DeadlockCheck(of: batch.watches.filter { $0.beginCheck() }, in: self)
+                        await check.run()
+                        self.state.withLock { $0.dueChecks.end(batch) }
+                        self.deadlockEvent.wake(.finished)
+                    }
+                }
             }
-            var check = DeadlockCheck(of: due.filter { $0.beginCheck() }, in: self)
-            await check.run()
         }
     }
 }
 
-/// One check for all requests of a service that are due; a reading of the store serves all that it contains.
+/// One check for related requests of a service that are due; a reading of the store serves all that it contains.
 struct DeadlockCheck {
     /// The resources that a request depends on, in each store.
     private typealias Reading = [[ResourceStatus]]
@@ -56,9 +60,13 @@ struct DeadlockCheck {
         let waits = self.watches.map { Wait(owner: $0.suspect.owner, resource: $0.suspect.key.resource) }
         var unrecorded = Set(waits)
         guard unrecorded.count > 1 else { return }
-        for (watch, wait) in zip(self.watches, waits) where !Task.isCancelled {
-            guard !watch.hasEnded, watch.needsRecord, unrecorded.remove(wait) != nil else { continue }
-            try? await self.engine.store.recordWait(of: wait.owner, for: wait.resource)
+        let missing = zip(self.watches, waits).filter { watch, wait in
+            !watch.hasEnded && watch.needsRecord && unrecorded.remove(wait) != nil
+        }
+        for some in missing.map(\.1).chunked(by: DeadlockAgenda.width) where !Task.isCancelled {
+            await withDiscardingTaskGroup { [store = self.engine.store] group in
+                for wait in some { group.addTask { try? await store.recordWait(of: wait.owner, for: wait.resource) } }
+            }
         }
     }
 
@@ -90,7 +98,8 @@ struct DeadlockCheck {
 
         let excess = reading.joined().reduce(-Self.smallReading) { $0 + $1.holders.count + $1.waiters.count }
         guard excess > 0 else { return }
-        let end = self.engine.now.advanced(by: min(Self.restPerEntry * excess, Self.longestRest))
+        let rest = min(Self.restPerEntry * excess, Self.longestRest)
+        let end = self.engine.state.withLock { $0.dueChecks.reserve(rest: rest, at: self.engine.now) }
         try await self.engine.clock.sleep(until: end.clockInstant, tolerance: nil)
     }
 

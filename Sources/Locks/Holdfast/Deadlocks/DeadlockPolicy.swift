@@ -6,7 +6,7 @@ public import HoldfastCore
 ///
 /// A request is checked only if its owner holds other locks while it waits, and only after it has waited for the given
 /// delay. Requests that are granted sooner, and requests of owners that hold nothing, cost nothing extra. A service
-/// makes one check at a time, for all requests that are due. The time between checks doubles, up to ``maximumPause``.
+/// checks unrelated requests side by side, and new ones first. The time between checks doubles, up to ``maximumPause``.
 ///
 /// A search follows up to 1,000 locks, and 64 of one owner; it does not find a larger cycle. If many tasks of a process
 /// wait for one lock while they hold others, 32 of them are checked at once and up to 200 more each second, so a

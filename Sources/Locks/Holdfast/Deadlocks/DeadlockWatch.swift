@@ -25,7 +25,6 @@ final class DeadlockWatch: Sendable {
         var lastCycle: (cycle: Deadlock, overdueAt: Instant)?
         var ticket: WaitRegistry.Ticket?
         var verdict: LockError?
-        var checks = 0
         var hasEnded = false
     }
 
@@ -37,6 +36,7 @@ final class DeadlockWatch: Sendable {
     private let event: Wakeup
     private let delay: Duration
     private let state: Mutex<State>
+    private let begunChecks = Atomic(0)
 
     /// Begins the checks of a request, which ``end()`` ends; `nil` if the service makes none.
     init?(of suspect: Suspect, since arrival: Instant, waking event: Wakeup, in engine: Engine) {
@@ -53,8 +53,10 @@ final class DeadlockWatch: Sendable {
 
     var reference: String { self.suspect.key.id.reference }
     var hasEnded: Bool { self.state.withLock { $0.hasEnded } }
+    /// How many checks have begun; the engine reads it while its own mutex is locked.
+    var checks: Int { self.begunChecks.load(ordering: .relaxed) }
     /// Whether the store has to record the wait: at first, and later now and then, because it can lose the record.
-    var needsRecord: Bool { self.state.withLock { $0.checks == 1 || $0.pause >= DeadlockPolicy.maximumPause } }
+    var needsRecord: Bool { self.checks == 1 || self.state.withLock { $0.pause >= DeadlockPolicy.maximumPause } }
     /// The error with which the request has to give up, if any.
     var verdict: LockError? { self.state.withLock { $0.verdict } }
 
@@ -77,7 +79,7 @@ final class DeadlockWatch: Sendable {
             guard !state.hasEnded, state.verdict == nil else { return nil }
             state.ticket = state.ticket ?? WaitRegistry.shared.enter(self.suspect, of: self.engine)
             state.pause = min(state.pause * 2, max(state.pause, DeadlockPolicy.maximumPause))
-            state.checks += 1
+            self.begunChecks.add(1, ordering: .relaxed)
             return state.pause
         }
         if let pause { self.schedule(at: now.advanced(by: pause)) }

@@ -199,11 +199,12 @@ extension Engine {
         )
     }
 
-    /// Returns the lease that a holder can rely on.
+    /// Returns the lease to ask for.
     ///
-    /// In a store that ties locks to sessions, it is limited by the time for which a session can be silent.
+    /// In a store that ties locks to sessions, it is limited by the time for which a session can be silent. If the
+    /// servers grant a shorter session than the store has asked for, ``timeline(_:from:)`` shortens it further.
     func effectiveLease(_ lease: Duration) -> Duration {
-        self.capabilities.sessionLease.map { min(lease, $0) } ?? lease
+        (self.capabilities.longestSessionLease ?? self.capabilities.sessionLease).map { min(lease, $0) } ?? lease
     }
 
     /// Returns the references of the grants that are held while a request waits.

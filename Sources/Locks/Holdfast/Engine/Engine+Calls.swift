@@ -88,6 +88,12 @@ extension Engine {
             }
             return await self.send(request, at: now)
         } late: { answer in
+            if case .success(.waiting(let waiting)) = answer.reply {
+                // The next requests may get no reply in time either, and rely on this one.
+                self.changeLocalLock(request.resource) {
+                    $0.noteQueued(request.id, behind: waiting.blockers, at: self.now)
+                }
+            }
             if answer.mayHold { await self.giveUp(request) }
         }
         if let answer { return answer }

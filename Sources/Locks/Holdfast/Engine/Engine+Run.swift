@@ -103,7 +103,7 @@ extension Engine {
             state.cleanUps = [:]
             state.limited = [:]
             state.calls = []
-            state.dueWatches = []
+            state.dueChecks = DeadlockAgenda()
             let sleepers = state.waiting.values.map(\.event) + state.starting.values + state.callers.values
             return (sleepers, Array(state.leases.values))
         }
@@ -203,7 +203,7 @@ extension Engine {
                 case .lease(let id): if let core = state.leases[id] { leases.append(core) }
                 case .limit(let id): if let core = state.limited[id] { limited.append(core) }
                 case .deadlocks(let id):
-                    if let watch = state.watches[id] { state.dueWatches.append(watch) }
+                    if let watch = state.watches[id] { state.dueChecks.add(watch, after: watch.checks) }
                     work.sleepers.append(self.deadlockEvent)
                 case .mode(let id):
                     if let core = state.leases[id] {

@@ -77,7 +77,7 @@ final class Engine: Sendable {
         var keptGrants: [String: Int] = [:]
         /// The requests that can be part of a deadlock, and those whose check is due.
         var watches: [RequestID: DeadlockWatch] = [:]
-        var dueWatches: [DeadlockWatch] = []
+        var dueChecks = DeadlockAgenda()
         var waiting: [RequestID: Waiting] = [:]
         /// For each request of a client, the keys in ``waiting`` of the calls that wait for it.
         ///
@@ -214,8 +214,25 @@ final class Engine: Sendable {
 
     /// Returns the timeline of a lease that was requested at an instant.
     func timeline(_ lease: Duration, from instant: Instant) -> LeaseTimeline {
+        if self.capabilities.sessionLease != nil, let spans = self.sessionSpans(limiting: lease) {
+            return LeaseTimeline(spans, requestedAt: instant)
+        }
         guard lease != self.usualSpans.lease else { return LeaseTimeline(self.usualSpans, requestedAt: instant) }
         return LeaseTimeline(.init(lease: lease, policy: self.configuration.timeline), requestedAt: instant)
+    }
+
+    /// The largest part of a lease that passes between two renewals if the store's session limits that lease.
+    ///
+    /// The holder cannot have the lease that it asked for. With frequent renewals, nearly all of the shorter lease is
+    /// left to wait out an election of the servers.
+    private static let sessionRenewalFraction = 0.1
+
+    /// Returns the durations of a lease that the store's session limits; `nil` for a shorter lease.
+    private func sessionSpans(limiting lease: Duration) -> LeaseTimeline.Spans? {
+        guard let limit = self.store.capabilities.sessionLease, lease >= limit else { return nil }
+        var policy = self.configuration.timeline
+        policy.renewalFraction = min(policy.renewalFraction, Self.sessionRenewalFraction)
+        return LeaseTimeline.Spans(lease: limit, policy: policy)
     }
 
     func observe(_ event: @autoclosure () -> LockEvent) {
@@ -305,7 +322,7 @@ final class Engine: Sendable {
     /// Handles a signal of the store.
     func receive(_ signal: StoreSignal) {
         switch signal {
-        case .granted(let id): self.granted(id, handOver: nil)
+        case .granted(let id), .check(let id, after: .zero): self.granted(id, handOver: nil)
         case .handedOver(let id, let token, let since):
             // With another clock, the instant has no meaning here. The request asks the store instead.
             self.granted(
@@ -335,7 +352,7 @@ final class Engine: Sendable {
         }
     }
 
-    /// Wakes a waiting request to which the lock was handed over.
+    /// Wakes a waiting request to which the lock was handed over, or whose turn it is to ask.
     ///
     /// The request takes the hand-over, or asks the store if there is none.
     private func granted(_ id: RequestID, handOver: HandOver?) {

@@ -215,9 +215,8 @@ struct StoreWait {
                 self.engine.noteAnswer(at: self.engine.now)
                 return Reply(content: content, sentAt: answer.sentAt)
             } catch let error as LockError where answer.isAbandoned {
-                // A request that has already waited knows that the lock is held, so it reports a timeout and not an
-                // outage.
-                throw self.path == .waited ? self.engine.timeout(of: self.request, blockers: self.blockers) : error
+                guard error.code == .storeUnavailable else { throw error }
+                throw self.engine.errorAtDeadline(of: self.request, since: self.arrival)
             } catch let error as LockError where error.code == .storeUnavailable && self.request.contention == .queue {
                 if answer.mayHold { self.mayBeKnown = true }
                 self.engine.noteSilence()

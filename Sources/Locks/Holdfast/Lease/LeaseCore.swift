@@ -75,7 +75,7 @@ final class LeaseCore: Sendable {
         self.localID = localID
         self.owner = request.owner
         self.belongsToCache = request.belongsToCache
-        self.lease = request.lease
+        self.lease = timeline.lease
         self.acquiredAt = acquiredAt
         let handles = HandleModes(first: request.mode)
         self.state = Mutex(State(timeline: timeline, handles: handles, mode: request.mode, token: token))

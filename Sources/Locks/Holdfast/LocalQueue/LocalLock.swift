@@ -27,7 +27,8 @@ struct LocalLock: Sendable {
     /// The holders that the store has last named.
     private var blockers: [Holder] = []
     /// When the lock was last known to be in use.
-    private var seenAt: Instant
+    private var seenAt: Instant?
+    private let createdAt: Instant
     private var answeredAt: Instant?
     private let rules: LocalWaitQueue.Rules
     private var holds: [RequestID: Hold] = [:]
@@ -39,7 +40,7 @@ struct LocalLock: Sendable {
 
     init(rules: LocalWaitQueue.Rules, at now: Instant) {
         self.rules = rules
-        self.seenAt = now
+        self.createdAt = now
     }
 
     var isIdle: Bool { self.holds.isEmpty && self.lanes.isEmpty }
@@ -52,13 +53,20 @@ struct LocalLock: Sendable {
     }
     /// The ids of some holders in the store.
     var grants: [RequestID] { self.holds.values.prefix(Limits.maximumBlockers).map(\.grant) }
-    /// Since when requests wait only for a reply; `nil` if the lock is known to be in use.
-    var unansweredSince: Instant? { self.holds.isEmpty && !self.lanes.contains { $0.hasQueued } ? self.seenAt : nil }
 
+    private var isInUse: Bool { !self.holds.isEmpty || self.lanes.contains { $0.hasQueued } }
     private var unsentCount: Int { self.lanes.reduce(0) { $0 + $1.count - $1.sentCount } }
     private var isJoining: Bool { self.outage == nil && self.lanes.contains { $0.isJoining } }
 
-    func blockers(at now: Instant) -> [Holder] { self.blockers.map { $0.aged(by: self.seenAt.duration(to: now)) } }
+    func blockers(at now: Instant) -> [Holder] {
+        self.blockers.map { $0.aged(by: (self.seenAt ?? now).duration(to: now)) }
+    }
+
+    /// Returns since when requests wait only for a reply; `nil` if the lock was seen in use after an arrival.
+    func unansweredSince(for arrival: Instant) -> Instant? {
+        if self.isInUse || self.seenAt.map({ $0 >= arrival }) == true { return nil }
+        return self.seenAt ?? self.createdAt
+    }
 
     /// Returns when the lane of a request has last moved.
     func lastMove(before id: RequestID) -> Instant? { self.lanes.first { $0.contains(id) }?.movedAt }
@@ -118,7 +126,7 @@ struct LocalLock: Sendable {
 
     /// Removes a request, whether it holds or waits.
     mutating func leave(_ id: RequestID, at now: Instant) {
-        if self.unansweredSince == nil {
+        if self.isInUse {
             self.blockers = self.blockers(at: now)
             self.seenAt = now
         }
@@ -134,6 +142,7 @@ struct LocalLock: Sendable {
 
     // MARK: - The store
 
+    /// Records that the store has queued a request, whose caller may have left meanwhile.
     mutating func noteQueued(_ id: RequestID, behind blockers: [Holder], at now: Instant) {
         self.noteAnswer(at: now)
         self.blockers = blockers

@@ -26,7 +26,9 @@ struct LocalWait {
             while true {
                 let outageEnd = try self.checkOutage()
                 if reasons.contains(.admitted) { return }
-                if let deadline = self.deadline, self.engine.now >= deadline { throw self.errorAtDeadline }
+                if let deadline = self.deadline, self.engine.now >= deadline {
+                    throw self.engine.errorAtDeadline(of: self.request, since: self.arrival)
+                }
                 if reasons.contains(.timer) { self.engine.changeLocalLock(self.request.resource) { _ in } }
                 if let end = [self.deadline, outageEnd].compactMap(\.self).min() {
                     self.engine.wake(self.request.id, by: end)
@@ -50,18 +52,24 @@ struct LocalWait {
         guard self.engine.now < min(end, self.deadline ?? end) else { throw outage.error }
         return end
     }
+}
 
-    private var errorAtDeadline: LockError {
-        let now = self.engine.now
-        let (unansweredSince, named, leases) = self.engine.state.withLock { state in
-            let lock = state.localQueue[self.request.resource]
+extension Engine {
+    /// Returns the error of a request that has no reply at its deadline, whether it was sent or not.
+    ///
+    /// It is a timeout if the lock was seen in use while the request waited, unless calls have failed since.
+    func errorAtDeadline(of request: LockRequest, since arrival: Instant) -> LockError {
+        if let outage = self.state.withLock({ $0.localQueue[request.resource]?.outage }) { return outage.error }
+        let now = self.now
+        let (unansweredSince, named, leases) = self.state.withLock { state in
+            let lock = state.localQueue[request.resource]
             return (
-                lock?.unansweredSince, lock?.blockers(at: now) ?? [],
+                lock == nil ? arrival : lock?.unansweredSince(for: arrival), lock?.blockers(at: now) ?? [],
                 (lock?.grants ?? []).compactMap { state.leases[$0] }
             )
         }
-        if let unansweredSince, unansweredSince.duration(to: now) >= self.engine.configuration.shortestRequest {
-            return Engine.silence
+        if let unansweredSince, unansweredSince.duration(to: now) >= self.configuration.shortestRequest {
+            return Self.silence
         }
         let own = leases.map { lease in
             Holder(
@@ -74,9 +82,6 @@ struct LocalWait {
             )
         }
         let references = Set(own.map(\.reference))
-        return self.engine.timeout(
-            of: self.request,
-            blockers: own + named.filter { !references.contains($0.reference) }
-        )
+        return self.timeout(of: request, blockers: own + named.filter { !references.contains($0.reference) })
     }
 }

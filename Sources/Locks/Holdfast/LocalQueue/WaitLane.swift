@@ -60,6 +60,8 @@ struct WaitLane: Sendable {
         var modes = ModeCount()
         var joining = 0
         var queued = 0
+        /// The shared ones among those that are joining or queued.
+        var waitingReaders = 0
         /// Those whose owners hold other locks, so that they are checked for deadlocks.
         var watched = 0
         var representatives = 0
@@ -74,6 +76,7 @@ struct WaitLane: Sendable {
             if member.isRepresentative { self.representatives += step }
             if member.stage == .joining { self.joining += step }
             if member.stage == .queued { self.queued += step }
+            if member.stage != .asking, member.request.mode == .shared { self.waitingReaders += step }
         }
     }
 
@@ -81,6 +84,10 @@ struct WaitLane: Sendable {
     static let quietTime: Duration = .milliseconds(100)
     /// The most requests of the front in the store's queue, and the most representatives that are sent unasked.
     static let window = 32
+    /// The most readers in the queue of a store without backdating, where only being there keeps a place.
+    ///
+    /// They do not count against ``window``. The limit leaves room in that queue for other processes.
+    static let readerWindow = Limits.maximumWaiters / 4
     /// After how long without a grant the further representatives are worth a ``KeeperSearch``.
     private static let standstill: Duration = .seconds(1)
 
@@ -98,7 +105,8 @@ struct WaitLane: Sendable {
     /// The first member of each group, unless it was sent.
     private var representatives = SortedList<Position>()
     private var arrivals = 0
-    private var lowestPriority = Int.max
+    /// The numbers of the members' arrivals.
+    private var numbers = SortedList<Int>()
     private var lastArrival: Instant
 
     init(bargingMode: LockMode?, rules: LocalWaitQueue.Rules, at now: Instant) {
@@ -132,7 +140,7 @@ struct WaitLane: Sendable {
         // Tasks read the clock before they get here, so the times can be slightly out of order.
         self.lastArrival = max(self.lastArrival, request.arrival)
         self.arrivals += 1
-        self.lowestPriority = min(self.lowestPriority, request.priority)
+        self.numbers.insert(self.arrivals)
         let rank = self.lastArrival.advanced(by: Limits.priorityHeadStart * -request.priority)
         let member = Member(request: request, position: Position(rank: rank, number: self.arrivals, id: request.id))
         while let overtaken = self.front.last, member.position < overtaken {
@@ -144,9 +152,10 @@ struct WaitLane: Sendable {
     mutating func remove(_ id: RequestID, grantedAt grant: Instant? = nil) {
         guard let member = self.members[id] else { return }
         self.file(member, isPresent: false)
-        // Readers with a priority can come and go past a writer that is deadlocked.
-        let mayOvertake = member.request.priority > self.lowestPriority && LockMode.update.covers(member.request.mode)
-        if let grant, !mayOvertake { self.movedAt = grant }
+        // Readers can come and go past a request that is deadlocked: with a priority, or in a store that keeps no order.
+        let hasPassed = LockMode.update.covers(member.request.mode) && self.numbers.first != member.position.number
+        self.numbers.remove(member.position.number)
+        if let grant, !hasPassed { self.movedAt = grant }
     }
 
     /// Records that a request is sent whatever its place.
@@ -234,8 +243,11 @@ struct WaitLane: Sendable {
 
     private func belongsInFront(_ mode: LockMode) -> Bool {
         let front = self.sentInFront
-        guard front.joining + front.queued < Self.window else { return false }
-        if front.modes.admit(mode) { return true }
+        let readers = self.rules.backdates ? 0 : front.waitingReaders
+        guard front.joining + front.queued - readers < Self.window, readers < Self.readerWindow else { return false }
+        // Readers in a row hold the lock together, so their order does not matter.
+        let followsReader = mode == .shared && self.member(at: self.front.last)?.request.mode == .shared
+        if front.modes.admit(mode) || followsReader && !self.rules.backdates { return front.joining < Self.window }
         // A writer behind readers keeps later readers out. Without backdating, only being there keeps a place.
         return front.isAnswered && (front.modes.areReaders || !self.rules.backdates)
     }

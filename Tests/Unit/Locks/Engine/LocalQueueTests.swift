@@ -114,6 +114,63 @@ struct LocalQueueTests {
         }
     }
 
+    @Test(arguments: [true, false])
+    func `a busy lock is a timeout, also for requests that are sent just before their limit`(backdates: Bool) throws {
+        try Bench.run { bench in
+            _ = try await bench.store.acquire(Make.request("a", label: "export"))
+            bench.store.script.withLock { script in
+                script.backdates = backdates
+                script.afterAcquire = { _ in try await bench.sleep(.milliseconds(400)) }
+            }
+            let distant = try bench.neighbour()
+            try await distant.whileRunning {
+                try await crowd(of: 200) { number in
+                    try await bench.sleep(.milliseconds(50 * number))
+                    let error = await #expect(throws: LockError.self) {
+                        try await distant.locks.acquire("a", waitingAtMost: .seconds(3))
+                    }
+                    #expect(error?.code == .timeout)
+                    #expect(error?.blockers.map(\.owner?.label) == ["export"])
+                }
+            }
+        }
+    }
+
+    @Test(arguments: [true, false], [true, false])
+    func `hundreds of readers go before a later writer of another process`(backdates: Bool, behindOwnWriter: Bool)
+        throws
+    {
+        try Bench.run { bench in
+            bench.store.script.withLock { $0.backdates = backdates }
+            let web = try bench.neighbour()
+            try await web.whileRunning {
+                let order = Collector<LockMode>()
+                let first = try await bench.locks.acquire("a")
+                try await crowd(of: 303) { number in
+                    try await bench.sleep(.milliseconds(number <= 300 ? 5 * number : 3000 + number))
+                    switch number {
+                    case 0: if behindOwnWriter { try await web.locks.withLock("a") { _ in } }
+                    case 301: try await bench.locks.withLock("a") { order.append($0.mode) }
+                    case 302: await first.release()
+                    default: try await web.locks.withLock("a", mode: .shared) { order.append($0.mode) }
+                    }
+                }
+                #expect(order.values.firstIndex(of: .exclusive) == 300)
+            }
+        }
+    }
+
+    @Test func `a request that is told to ask before it sleeps asks at once`() throws {
+        try Bench.run { bench in
+            let holder = Make.request("a")
+            _ = try await bench.store.acquire(holder)
+            bench.store.script.withLock { $0.afterAcquire = { _ in _ = await bench.store.base.release(holder.key) } }
+            let start = bench.clock.now
+            try await bench.locks.withLock("a", options: LockOptions(fairness: .barging)) { _ in }
+            #expect(bench.clock.now - start < .milliseconds(100))
+        }
+    }
+
     @Test func `a barging reader passes a writer that waits in its process`() throws {
         try Bench.run { bench in
             let reader = try await bench.locks.acquire("a", mode: .shared)

@@ -19,4 +19,20 @@ struct EngineModelTests {
             )
         }
     }
+
+    /// A run that hangs throws at the end of its virtual time.
+    @Test(arguments: 0..<Trials.count(quick: UInt64(12), thorough: 500), [true, false])
+    func `programs with crossed orders end`(seed: UInt64, keepsOrder: Bool) throws {
+        let program = LockProgram(seed: seed, crossesOrders: true)
+        let results = try ProgramRun.results(of: program, services: 2, keepsOrder: keepsOrder, seed: seed)
+        #expect(results.count >= program.steps.count)
+    }
+
+    @Test(arguments: 0..<Trials.count(quick: UInt64(24), thorough: 1000), [true, false])
+    func `a planted cycle has one victim within 3 s, and nobody else is told`(seed: UInt64, keepsOrder: Bool) throws {
+        let cycle = PlantedCycle(seed: seed, keepsOrder: keepsOrder)
+        let victims = try cycle.run()
+        #expect(victims.map(\.isInCycle) == [true], "\(cycle)")
+        #expect(victims.allSatisfy { $0.delay < .seconds(3) }, "\(cycle): \(victims)")
+    }
 }

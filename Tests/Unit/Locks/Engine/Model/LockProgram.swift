@@ -6,7 +6,7 @@ import HoldfastTesting
 /// A random program of tasks that take locks.
 ///
 /// Time passes in rounds, in which each task has a turn of its own. So no two act at once, and the program has one right
-/// result. Inner locks have later names than outer ones, so it has no deadlock.
+/// result. Unless its orders cross, inner locks have later names than outer ones, so that it has no deadlock.
 struct LockProgram: Sendable {
     /// How long a request waits.
     enum Patience: Sendable {
@@ -43,8 +43,10 @@ struct LockProgram: Sendable {
     private(set) var faults: [Fault?] = []
     private var generator: SeededGenerator
     private var freeTurns: [Int]
+    private let crossesOrders: Bool
 
-    init(seed: UInt64) {
+    init(seed: UInt64, crossesOrders: Bool = false) {
+        self.crossesOrders = crossesOrders
         self.generator = SeededGenerator(seed: seed)
         self.freeTurns = Array(0..<Self.turns).shuffled(using: &self.generator)
         self.steps = (0..<10).compactMap { _ in self.makeStep(from: 0, depth: 0) }
@@ -69,7 +71,9 @@ struct LockProgram: Sendable {
             patience: self.generator.chance(0.7)
                 ? .unlimited : self.pick([.none, .limited(rounds: rounds), .cancelled(afterRounds: rounds)]),
             conversions: mode.covers(.update) ? self.pick([[], [.exclusive], [.exclusive, .shared], [.update]]) : [],
-            children: (0..<children).compactMap { _ in self.makeStep(from: name, depth: depth + 1) }
+            children: (0..<children).compactMap { _ in
+                self.makeStep(from: self.crossesOrders ? 0 : name, depth: depth + 1)
+            }
         )
     }
 

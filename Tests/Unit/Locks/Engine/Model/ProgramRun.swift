@@ -22,9 +22,12 @@ struct ProgramRun: Sendable {
     private let log: Collector<String>
 
     /// Returns how each call has ended, and in which turn.
-    static func results(of program: LockProgram, services count: Int, seed: UInt64) throws -> Set<String> {
+    static func results(of program: LockProgram, services count: Int, keepsOrder: Bool = true, seed: UInt64) throws
+        -> Set<String>
+    {
         let log = Collector<String>()
         try Bench.run(seed: seed, for: .seconds(10_000)) { bench in
+            bench.store.script.withLock { $0.keepsOrder = keepsOrder }
             var settings = LockServiceConfiguration()
             settings.lease = .seconds(600)
             settings.claimTimeout = .seconds(5)
