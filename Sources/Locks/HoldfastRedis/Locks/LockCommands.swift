@@ -42,6 +42,8 @@ package struct LockCommands: Sendable {
         var minimum: ObservedTokens.Minimum?
         /// The number of the attempt on one of several servers, from 1.
         var number: Int?
+        /// Whether the server is one of a majority, which hands no lock over.
+        var isVote = false
     }
 
     /// Acquires a lock or queues the request.
@@ -84,7 +86,7 @@ package struct LockCommands: Sendable {
                 part.character("|")
                 owner.write(to: &part)
             }
-            LockModeText.write(optionsOf: request, queues: attempt.queues, to: &encoder)
+            LockModeText.write(optionsOf: request, as: attempt, to: &encoder)
             if let minimum = attempt.minimum {
                 encoder.part(minimum.new)
                 encoder.part(minimum.accepted)
@@ -125,7 +127,11 @@ package struct LockCommands: Sendable {
         return self.renew(anyToken, minimumToken: nil) { answer throws(LockError) in
             let replies = try ScriptReplies.renewals(answer.reply, count: renewals.count)
             return zip(replies, try ScriptReplies.elements(answer.reply)).map { reply, code in
-                RenewVote(reply: reply, isExclusive: code.number == 1 || code.number == 2)
+                RenewVote(
+                    reply: reply,
+                    isExclusive: code.number == 1 || code.number == 2,
+                    blocksMoreThanStated: code.number == 5 || code.number == 6
+                )
             }
         }
     }

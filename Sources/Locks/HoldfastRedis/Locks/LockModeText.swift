@@ -28,7 +28,12 @@ enum LockModeText {
     }
 
     /// Writes the options of a request as a part of a command.
-    static func write(optionsOf request: LockRequest, queues: Bool, to encoder: inout CommandEncoder) {
+    static func write(
+        optionsOf request: LockRequest,
+        as attempt: LockCommands.Attempt,
+        to encoder: inout CommandEncoder
+    ) {
+        let queues = attempt.queues
         let isPlain = request.mode == .exclusive && request.priority == 0
         let mode = Self.text(of: request.mode)
         let holding = request.holding.isEmpty ? "" : Self.text(of: request.holding)
@@ -41,7 +46,10 @@ enum LockModeText {
             part.character("|")
             part.decimal(LockScripts.headStart * Int64(request.priority))
             part.character("|")
-            part.character(request.fairness == .barging ? "b" : request.acceptsUnasked ? "d" : "f")
+            switch request.fairness {
+            case .barging: part.character("b")
+            case .fair: part.character(attempt.isVote ? "m" : request.acceptsUnasked ? "d" : "f")
+            }
             part.text(mode)
             part.character(":")
             part.text(holding)

@@ -153,8 +153,8 @@ package enum ScriptReplies {
         try Self.elements(reply, atLeast: count).prefix(count).map { reply in
             switch reply.number {
             case 0: .lost(.expired)
-            case 1, 3: .renewed(revokeRequested: false)
-            case 2, 4: .renewed(revokeRequested: true)
+            case 1, 3, 5: .renewed(revokeRequested: false)
+            case 2, 4, 6: .renewed(revokeRequested: true)
             default: .unknown
             }
         }

@@ -168,7 +168,10 @@ package struct AcquireVoteCount: Sendable {
             }
         }
         let real = blockers.filter { counts[$0.key, default: 0] >= needed }
-        let isLockDelayed = blocked.contains { $0.blockers.isEmpty }
+        // Without a holder, a server refuses for an earlier waiter or a lock delay. A request that has won no server, or
+        // that a majority refuses in this way, is in nobody's way and waits for its turn.
+        let withoutHolder = blocked.count { $0.blockers.isEmpty }
+        let awaitsTurn = withoutHolder >= (free == 0 ? 1 : needed)
         let isLong = blocked.contains { $0.blockers.count >= Limits.maximumBlockers }
         // As many servers must become free as are missing from a majority.
         let waits = blocked.map(\.checkAfter).sorted()
@@ -180,7 +183,7 @@ package struct AcquireVoteCount: Sendable {
                 checkAfter: wait,
                 blockers: shown
             ),
-            isSplit: real.isEmpty && !isLockDelayed && !isLong
+            isSplit: real.isEmpty && !awaitsTurn && !isLong
         )
     }
 }

@@ -67,7 +67,8 @@ struct NodeAcquire: Sendable {
             channel: queues ? self.node.waitingChannel : self.node.channel,
             // Servers of a majority do not hand over locks, so there is no minimum for an accepted token.
             minimum: ObservedTokens.Minimum(new: self.minimumToken, accepted: 0),
-            number: self.number
+            number: self.number,
+            isVote: true
         )
         self.node.run(self.node.commands.acquire(self.request, as: attempt)) { next($0, deadline) }
     }

@@ -155,7 +155,7 @@ final class QuorumNode: Sendable {
     /// Calls `done` even if the server does not reply. If the command arrives there later, the server compares its
     /// attempt number with that of the next attempt.
     func yield(_ request: LockRequest, attempt number: Int, done: @escaping @Sendable () -> Void) {
-        let attempt = LockCommands.Attempt(queues: true, channel: self.waitingChannel, number: number)
+        let attempt = LockCommands.Attempt(queues: true, channel: self.waitingChannel, number: number, isVote: true)
         self.run(self.commands.yield(request, as: attempt)) { _ in done() }
     }
 

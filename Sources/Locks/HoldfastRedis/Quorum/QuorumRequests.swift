@@ -23,6 +23,8 @@ package struct QuorumRequests: Sendable {
         package var repairing: Set<Int> = []
         /// Whether the mode has changed since the grant, so that servers can disagree on it.
         package var wasConverted = false
+        /// Whether the last conversion asks for a stronger mode, and has neither succeeded nor been refused.
+        package var isUpgrading = false
     }
 
     private var entries: [RequestID: Entry] = [:]
@@ -32,8 +34,8 @@ package struct QuorumRequests: Sendable {
     private var undoing: [RequestID: Set<Int>] = [:]
     /// Requests that ended while an attempt is still being undone.
     private var ended: Set<RequestID> = []
-    /// The number of attempts of each waiting request.
-    private var tries: [RequestID: Int] = [:]
+    /// The number of attempts of each waiting request, and when it began to wait.
+    private var tries: [RequestID: (count: Int, arrival: Instant?)] = [:]
     /// The number of attempts of each request in which the votes were split, and the longest time that one took.
     private var splits: [RequestID: (count: Int, longest: Duration)] = [:]
     /// The servers where a late copy of an unanswered request may still arrive.
@@ -69,15 +71,20 @@ package struct QuorumRequests: Sendable {
     /// Counts an attempt of a request.
     ///
     /// - Returns: The number of the attempt, from 1.
-    package mutating func next(_ request: LockRequest) -> Int {
+    package mutating func next(_ request: LockRequest, at now: Instant) -> Int {
         // A request that does not wait is recorded only after a split vote.
         guard request.contention == .queue else { return 1 }
-        self.tries[request.id, default: 0] += 1
-        return self.tries[request.id, default: 1]
+        let last = self.tries[request.id]
+        let count = (last?.count ?? 0) + 1
+        self.tries[request.id] = (count, last?.arrival ?? now - request.waited)
+        return count
     }
 
     /// Returns the number of the last attempt of a request.
-    package func attempt(of id: RequestID) -> Int { self.tries[id] ?? 1 }
+    package func attempt(of id: RequestID) -> Int { self.tries[id]?.count ?? 1 }
+
+    /// Returns how long a request has waited, in its process and in the queues.
+    package func waited(_ id: RequestID, at now: Instant) -> Duration? { self.tries[id]?.arrival?.duration(to: now) }
 
     /// Records that an attempt is being undone on some servers.
     package mutating func undo(_ id: RequestID, on nodes: Set<Int>) {
@@ -112,7 +119,7 @@ package struct QuorumRequests: Sendable {
     ///
     /// - Returns: The number of earlier ones, and the longest time that one of them or this one took.
     package mutating func split(_ id: RequestID, took time: Duration) -> (earlier: Int, longest: Duration) {
-        self.tries[id] = self.attempt(of: id)
+        self.tries[id] = self.tries[id] ?? (1, nil)
         let earlier = self.splits[id]?.count ?? 0
         let longest = max(self.splits[id]?.longest ?? .zero, time)
         self.splits[id] = (earlier + 1, longest)

@@ -17,14 +17,12 @@ extension RedisQuorumLockStore {
     /// keeps its positions in the queues. If the votes are split among several requests, one that does not wait is repeated
     /// until it has the lock or another one has.
     ///
-    /// - Parameter request: The request. Its fairness is always ``LockRequest/Fairness/barging``.
+    /// - Parameter request: The request.
     /// - Returns: Whether the lock is granted, busy, or waited for.
     /// - Throws: ``LockError``, with code ``LockError/Code/storeUnavailable`` if no majority answers. Grants of a
     ///   minority are then undone, or expire.
     public func acquire(_ request: LockRequest) async throws -> AcquireReply {
         try self.check(request)
-        var request = request
-        request.fairness = .barging
         let sent = ContinuousClock.now
         switch try await self.attempt(request) {
         case .decided(let reply): return reply
@@ -61,7 +59,11 @@ extension RedisQuorumLockStore {
             return requests[request.id].flatMap { $0.validUntil > sent ? $0 : nil }
         }
         let minimum = self.clocks.withLock { $0.minimumToken(at: sent, within: self.configuration.restartGuard) }
-        let outcome = await self.ask(request, isHeld: known != nil, minimumToken: minimum)
+        let outcome = await self.ask(
+            known == nil ? request : request.barging,
+            isHeld: known != nil,
+            minimumToken: minimum
+        )
         switch outcome {
         case .granted(let given):
             let token = try await self.agree(request, given: given, held: known?.token)
@@ -123,6 +125,8 @@ extension RedisQuorumLockStore {
             let sent = ContinuousClock.now
             switch try await self.attempt(request) {
             case .decided(let reply): return reply
+            // Only a lock delay refuses a barging request for a time without a holder.
+            case .split(let next) where next.blockers.isEmpty && next.checkAfter > .zero: return .waiting(next)
             case .split(let next): waiting = next
             }
             roundTrip = sent.duration(to: .now)
@@ -176,7 +180,7 @@ extension RedisQuorumLockStore {
         let waitsForAll = self.configuration.waitsForAll
         // Read this state before sending any request. Replies can lead to a decision, and change the state, while other
         // requests are still being sent.
-        let (undoing, attempt) = self.requests.withLock { ($0.unready(request.id), $0.next(request)) }
+        let (undoing, attempt) = self.requests.withLock { ($0.unready(request.id), $0.next(request, at: .now)) }
         return await FanOut.run(self.nodes.count) {
             (number, done: @escaping @Sendable (AcquireVoteCount.Vote) -> Void) in
             guard !undoing.contains(number) else { return done(.undoing) }
@@ -236,6 +240,9 @@ extension RedisQuorumLockStore {
         let node = self.nodes[number]
         let done = { @Sendable in self.requests.withLock { $0.undone(request.id, on: number) } }
         if request.contention == .queue, !self.requests.withLock({ $0.isOver(request.id) }) {
+            // The grant has taken the request out of the server's queue, so it returns to the position of its arrival.
+            var request = request
+            request.waited = self.requests.withLock { $0.waited(request.id, at: .now) } ?? request.waited
             node.yield(request, attempt: attempt, done: done)
         } else {
             node.withdraw(request.key, within: request.lease) { _ in done() }
@@ -288,43 +295,6 @@ extension RedisQuorumLockStore {
             return knowing + answers.count { $0 == nil } < needed ? false : nil
         }
     }
-
-    // MARK: - Healing
-
-    /// Asks a server to grant a lock that a majority holds, and that it has lost or never granted.
-    func repair(_ id: RequestID, on number: Int) {
-        guard let entry = self.requests.withLock({ $0.repair(id, on: number, at: .now) }) else { return }
-        var request = entry.request
-        request.contention = .fail
-        let node = self.nodes[number]
-        let (key, lease) = (request.key, request.lease)
-        node.acquire(request, minimumToken: Int64(clamping: entry.token.rawValue)) { outcome in
-            let isTaken = if case .success(.granted) = outcome { true } else { false }
-            // The lock was released in the meantime, so the late grant must be withdrawn.
-            if !self.requests.withLock({ $0.repaired(id, on: number, isTaken: isTaken) }) {
-                node.withdraw(key, within: lease)
-            } else if isTaken {
-                self.repairUpgrade(of: key, on: node)
-            }
-        }
-    }
-
-    /// Makes a grant exclusive on a server that may have missed its upgrade.
-    private func repairUpgrade(of grant: GrantKey, on node: QuorumNode) {
-        // Taken before the mode is read, so that a downgrade that begins later has a higher number.
-        let number = self.conversions.next()
-        guard let entry = self.requests.withLock({ $0[grant.id] }), entry.wasConverted, entry.request.mode == .exclusive
-        else { return }
-        let upgrade = node.commands.convert(
-            Conversion(grant, to: .exclusive),
-            number: number,
-            waiting: .none,
-            minimumToken: Int64(clamping: entry.token.rawValue)
-        )
-        node.run(upgrade) { outcome in
-            if case .success(.outdated(let last)) = outcome { self.conversions.raise(to: last) }
-        }
-    }
 }
 
 extension AcquireVoteCount.Vote {
@@ -358,11 +328,21 @@ extension AcquireVoteCount.Outcome {
 }
 
 extension LockRequest {
-    /// The request in a form that can be undone and sent again, which one that does not queue cannot.
-    fileprivate var queuedBriefly: LockRequest {
-        guard self.contention == .fail else { return self }
+    /// The request in a form that waits behind no other waiter, and keeps none out.
+    var barging: LockRequest {
         var request = self
-        (request.contention, request.waitLimit) = (.queue, .zero)
+        request.fairness = .barging
+        return request
+    }
+
+    /// A request that does not wait, in a form that can be undone and sent again after a split vote.
+    ///
+    /// Such requests must not refuse each other, or a free lock could go to nobody.
+    fileprivate var queuedBriefly: LockRequest {
+        guard self.contention == .fail || self.waitLimit == .zero else { return self }
+        var request = self.barging
+        request.contention = .queue
+        request.waitLimit = .zero
         return request
     }
 }

@@ -11,7 +11,7 @@ extension RedisQuorumLockStore: DiagnosableStore {
     /// - Returns: The findings about the majority, then those about each server.
     public func diagnose() async -> [Finding] {
         let errors = await self.readClocks()
-        var findings = [self.majority(errors), self.skew(), self.restarts()]
+        var findings = [self.majority(errors), self.skew(), self.restarts(errors)]
         let stores = self.configuration.servers.compactMap { try? RedisLockStore(configuration: $0) }
         let each = await withTaskGroup(of: (Int, [Finding]).self) { group in
             for (number, store) in stores.enumerated() { group.addTask { (number, await store.diagnose()) } }
@@ -56,7 +56,7 @@ extension RedisQuorumLockStore: DiagnosableStore {
         )
     }
 
-    private func restarts() -> Finding {
+    private func restarts(_ errors: [LockError?]) -> Finding {
         guard let time = self.configuration.restartGuard else {
             return Finding(
                 name: "restart guard",
@@ -66,11 +66,12 @@ extension RedisQuorumLockStore: DiagnosableStore {
                     + "servers use appendfsync always"
             )
         }
-        let young = self.nodes.indices.filter { !self.counts($0) }.map { self.nodes[$0] }
+        let answering = errors.count { $0 == nil }
+        let young = self.nodes.indices.filter { errors[$0] == nil && !self.counts($0) }.map { self.nodes[$0] }
         return Finding(
             name: "restart guard",
             value: young.isEmpty ? time.brief : "\(time.brief); \(young.count) servers do not count yet",
-            severity: young.isEmpty ? .ok : self.nodes.count - young.count < self.needed ? .problem : .warning,
+            severity: young.isEmpty ? .ok : answering - young.count < self.needed ? .problem : .warning,
             advice: young.isEmpty
                 ? nil
                 : "wait until they have been up for \(time.brief): \(young.map(\.address).joined(separator: ", "))"

@@ -9,7 +9,7 @@ extension RedisQuorumLockStore {
     ///
     /// Takes one round trip to all servers at the same time. A grant is renewed if a majority renews it. It is lost if
     /// so many servers have lost it that no majority is left. A server that has lost a grant or missed its upgrade
-    /// does not count, and is asked to grant it again.
+    /// does not count. It is repaired, as is a server that has missed a downgrade or the end of a waiting upgrade.
     ///
     /// - Parameter renewals: The renewals, at most ``Limits/maximumRenewalBatch``.
     /// - Returns: A reply for each renewal, in order.
@@ -36,8 +36,7 @@ extension RedisQuorumLockStore {
         } afterwards: { number, answer, tally in
             guard case .success(let votes) = answer else { return }
             for (index, vote) in votes.enumerated() {
-                guard case .lost = vote.reply, case .renewed = tally.replies[index] else { continue }
-                self.repair(renewals[index].key.id, on: number)
+                self.repair(after: vote, to: renewals[index], decidedAs: tally.replies[index], on: number)
             }
         }
         if let error = outcome.failure(needed: self.needed) { throw error }
@@ -89,6 +88,9 @@ extension RedisQuorumLockStore {
             if waitsForAll, !isComplete { return nil }
             if released >= needed { return .success(.released) }
             if lost > total - needed { return .success(.alreadyLost) }
+            // A server that has never granted the lock says nothing about its loss.
+            let holding = entry?.nodes.compactMap { try? answers[$0]?.get() } ?? []
+            if replies.count >= needed, Set(holding) == [.released] { return .success(.released) }
             guard isComplete else { return nil }
             return .failure(Self.silence(answers, answered: released + lost, needed: needed))
         }
@@ -113,7 +115,7 @@ extension RedisQuorumLockStore {
             let isComplete = !answers.contains { $0 == nil }
             let released = replies.count { $0 == .released }
             if released >= needed, !waitsForAll { return .success(.released) }
-            guard isComplete || (replies.count >= needed && !waitsForAll && !held) else { return nil }
+            guard isComplete || (replies.count >= needed && !waitsForAll && (!held || released > 0)) else { return nil }
             guard replies.count >= needed else {
                 return .failure(Self.silence(answers, answered: replies.count, needed: needed))
             }

@@ -54,7 +54,8 @@ extension RedisQuorumLockStore {
         self.requests.withLock { requests in
             requests.update(id) { entry in
                 entry.wasConverted = true
-                if entry.request.mode.covers(conversion.mode) { entry.request.mode = conversion.mode }
+                entry.isUpgrading = !entry.request.mode.covers(conversion.mode)
+                if !entry.isUpgrading { entry.request.mode = conversion.mode }
             }
         }
         var outcome = await self.ask(conversion)
@@ -69,7 +70,9 @@ extension RedisQuorumLockStore {
         case .failed(let error): throw error
         case .outdated: throw ConversionCounter.conflict(conversion.key.resource)
         case .blocked(let waiting, waits: true): return .waiting(waiting)
-        case .blocked(let waiting, waits: false): return .busy(blockers: waiting.blockers)
+        case .blocked(let waiting, waits: false):
+            self.requests.withLock { $0.update(id) { $0.isUpgrading = false } }
+            return .busy(blockers: waiting.blockers)
         case .converted(let given):
             // A downgrade or a repeated conversion keeps the token that a majority knows. A server whose reply came too
             // late to count can have a higher one by now.
@@ -89,6 +92,7 @@ extension RedisQuorumLockStore {
             self.requests.withLock { requests in
                 requests.update(id) { entry in
                     entry.request.mode = conversion.mode
+                    entry.isUpgrading = false
                     entry.token = token
                     entry.nodes.formUnion(given.keys)
                 }
@@ -122,7 +126,8 @@ extension RedisQuorumLockStore {
             return Self.outcome(of: self.weighed(votes), needed: needed)
         } afterwards: { number, vote, outcome in
             switch (outcome, vote) {
-            case (.converted, .lost): self.repair(conversion.key.id, on: number)
+            case (.lost, _): break
+            case (_, .lost): self.repairGrant(conversion.key.id, on: number)
             case (.blocked(_, waits: false), .converted), (.blocked(_, waits: false), .silent):
                 guard let before else { return }
                 let back = Conversion(conversion.key, to: before)
@@ -183,36 +188,5 @@ extension RedisQuorumLockStore {
             ),
             waits: blocked.contains { $0.waits }
         )
-    }
-
-    /// Records a wait with one round trip; see ``LockStore/recordWait(of:for:)``.
-    ///
-    /// - Throws: ``LockError``.
-    public func recordWait(of owner: OwnerID, for resource: Resource) async throws {
-        _ = try await self.askAll(self.nodes[0].commands.recordWait(of: owner, for: resource))
-    }
-
-    /// Returns the locks that an owner waits for, and those that their holders wait for; see
-    /// ``LockStore/waits(of:for:)``.
-    ///
-    /// Takes two round trips to all servers at the same time: the first finds the locks that each server remembers, the
-    /// second reads their state on a majority.
-    ///
-    /// - Parameters:
-    ///   - owner: The owner.
-    ///   - resource: A resource that it waits for.
-    /// - Returns: The resources, at most ``Limits/maximumWaitGraph``.
-    /// - Throws: ``LockError``.
-    public func waits(of owner: OwnerID, for resource: Resource) async throws -> [ResourceStatus] {
-        let answers = try await self.askAll(self.nodes[0].commands.waits(of: owner, for: resource))
-        let found = Set(answers.compactMap(\.self).joined().map(\.resource)).sorted()
-        let resources = Array(found.prefix(Limits.maximumWaitGraph))
-        guard !resources.isEmpty else { return [] }
-        let readings = try await self.askAll { node, done in
-            node.run(for: resources, command: { node.commands.timedStatuses($0) }, done: done)
-        }
-        let aligned = TimedStatus.aligned(readings.compactMap(\.self).flatMap(\.self))
-        let statuses = Dictionary(grouping: aligned, by: \.resource)
-        return resources.map { StatusMerge.status(of: $0, statuses[$0] ?? [], of: self.nodes.count) }
     }
 }

@@ -12,7 +12,9 @@ extension RedisQuorumLockStore {
     /// - Returns: The holders that were asked: those with a majority.
     /// - Throws: ``LockError`` if no majority answers.
     public func revoke(_ resource: Resource) async throws -> RevokeReply {
-        let answers = try await self.askAll(self.nodes[0].commands.revoke(resource)).compactMap(\.self)
+        let answers = try await self.askAll(self.nodes[0].commands.revoke(resource)) { replies in
+            StatusMerge.isDecided(byHolders: replies.map(\.asked), of: self.nodes.count)
+        }.compactMap(\.self)
         return RevokeReply(
             asked: StatusMerge.holders(answers.map(\.asked), needed: self.needed),
             reached: answers.map(\.reached).max() ?? 0
@@ -28,20 +30,27 @@ extension RedisQuorumLockStore {
     /// - Returns: The former holders with a majority.
     /// - Throws: ``LockError`` if no majority answers; it is unknown then whether the call took effect.
     public func forceRelease(_ resource: Resource) async throws -> [Holder] {
-        let answers = try await self.askAll(self.nodes[0].commands.force(resource))
+        let answers = try await self.askAll(self.nodes[0].commands.force(resource)) { holders in
+            // A record counts while any server has a copy.
+            holders.joined().allSatisfy { $0.completion == nil }
+                && StatusMerge.isDecided(byHolders: holders, of: self.nodes.count)
+        }
         return StatusMerge.holders(answers.compactMap(\.self), needed: self.needed)
     }
 
     /// Returns the holders and waiters of a lock; see ``LockStore/status(of:)``.
     ///
-    /// Takes one round trip to all servers at the same time. The holders are those of a majority, including holders of
-    /// other libraries. The waiters are those of any server.
+    /// Takes one round trip to all servers at the same time. The holders and waiters are those of a majority, including
+    /// holders of other libraries.
     ///
     /// - Parameter resource: The resource.
     /// - Returns: Its holders and waiters.
     /// - Throws: ``LockError`` if no majority answers.
     public func status(of resource: Resource) async throws -> ResourceStatus {
-        try await self.statuses([resource])[0]
+        let answers = try await self.askAllForStatuses(of: [resource]) {
+            StatusMerge.isDecided(by: $0, of: self.nodes.count)
+        }
+        return StatusMerge.status(of: resource, answers.compactMap { $0?.first }, of: self.nodes.count)
     }
 
     /// Lists locks; see ``LockStore/survey(_:after:)``.
@@ -63,7 +72,8 @@ extension RedisQuorumLockStore {
         let (found, next) = try await self.scan(pattern, on: number, from: position)
         var resources: [ResourceStatus] = []
         for some in found.chunked(by: LockCommands.locksPerSurvey) {
-            let answers = try await self.askAllForStatuses(of: some)
+            // Each server has to say what its own scan finds, so all are awaited.
+            let answers = try await self.askAllForStatuses(of: some) { _ in false }
             for (index, resource) in some.enumerated() {
                 let known = answers.map { $0?[index] }
                 // The first server that has a lock reports it, so that it is listed once.
@@ -92,44 +102,48 @@ extension RedisQuorumLockStore {
         }
     }
 
-    /// Returns the state of resources on a majority.
-    func statuses(_ resources: [Resource]) async throws -> [ResourceStatus] {
-        guard !resources.isEmpty else { return [] }
-        let answers = try await self.askAllForStatuses(of: resources).compactMap(\.self)
-        return resources.enumerated().map { index, resource in
-            StatusMerge.status(of: resource, answers.map { $0[index] }, of: self.nodes.count)
-        }
-    }
-
-    func askAllForStatuses(of resources: [Resource]) async throws -> [[ResourceStatus]?] {
+    func askAllForStatuses(
+        of resources: [Resource],
+        isDecided: @escaping @Sendable ([[ResourceStatus]]) -> Bool
+    ) async throws -> [[ResourceStatus]?] {
         let commands = self.nodes[0].commands
         return try await self.askAll { node, done in
             node.run(for: resources, command: { commands.statuses($0) }, done: done)
+        } isDecided: {
+            isDecided($0)
         }
     }
 
-    /// Sends a command to all servers, and waits for all reachable ones.
-    ///
-    /// - Returns: The reply of each server; `nil` for those without one.
-    /// - Throws: ``LockError`` if no majority answers.
-    func askAll<Reply: Sendable>(_ command: RedisCommand<Reply>) async throws -> [Reply?] {
-        try await self.askAll { node, done in node.run(command, done: done) }
+    /// Sends a command to all servers; see ``askAll(_:isDecided:)``.
+    func askAll<Reply: Sendable>(
+        _ command: RedisCommand<Reply>,
+        isDecided: @escaping @Sendable ([Reply]) -> Bool
+    ) async throws -> [Reply?] {
+        try await self.askAll({ node, done in node.run(command, done: done) }, isDecided: isDecided)
     }
 
+    /// Asks all servers, and waits until a majority has decided or all reachable ones have replied.
+    ///
+    /// - Parameters:
+    ///   - ask: Asks one server.
+    ///   - isDecided: Returns whether the replies of a majority are sufficient, whatever the other servers say.
+    /// - Returns: The reply of each server; `nil` for those without one.
+    /// - Throws: ``LockError`` if no majority answers.
     func askAll<Reply: Sendable>(
-        _ ask: @Sendable (QuorumNode, @escaping @Sendable (Result<Reply, LockError>) -> Void) -> Void
+        _ ask: @Sendable (QuorumNode, @escaping @Sendable (Result<Reply, LockError>) -> Void) -> Void,
+        isDecided: @escaping @Sendable ([Reply]) -> Bool
     ) async throws -> [Reply?] {
-        let needed = self.needed
+        let (needed, waitsForAll) = (self.needed, self.configuration.waitsForAll)
         let outcome = await FanOut.run(self.nodes.count) { number, done in
             ask(self.nodes[number], done)
         } decide: { (answers: [Result<Reply, LockError>?]) -> Result<[Reply?], LockError>? in
-            guard !answers.contains(where: { $0 == nil }) else { return nil }
             let replies = answers.map { try? $0?.get() }
-            let answered = replies.count { $0 != nil }
-            guard answered >= needed else {
-                return .failure(Self.silence(answers, answered: answered, needed: needed))
+            let known = replies.compactMap(\.self)
+            let isComplete = !answers.contains { $0 == nil }
+            guard known.count >= needed else {
+                return isComplete ? .failure(Self.silence(answers, answered: known.count, needed: needed)) : nil
             }
-            return .success(replies)
+            return isComplete || !waitsForAll && isDecided(known) ? .success(replies) : nil
         }
         return try outcome.get()
     }

@@ -12,47 +12,59 @@ import Synchronization
 ///
 /// The restart guard does not apply: it cannot bring back a record that outlasts it.
 extension RedisQuorumLockStore: RecordStore {
+    /// Writes a record to one server, and tells whether the server has it.
+    private typealias Write = @Sendable (QuorumNode, @escaping @Sendable (Result<Bool, LockError>) -> Void) -> Void
+
     package func record(at resource: Resource) async throws -> Holder? {
         let sent = ContinuousClock.now
-        let answers = try await self.askAllForStatuses(of: [resource]).compactMap { $0?.first }
-        let copies = answers.compactMap(\.holders.first)
+        let needed = self.needed
+        let answers = try await self.askAllForStatuses(of: [resource]) { replies in
+            replies.count { $0.first?.holders.isEmpty == false } >= needed
+        }
+        let copies = answers.compactMap { $0?.first?.holders.first }
         guard let record = copies.max(by: { $0.remaining ?? .zero < $1.remaining ?? .zero }) else { return nil }
         // Counted from before the read, so that copying does not prolong the record.
         let rest = min(record.remaining ?? .zero, Limits.maximumRetention) - sent.duration(to: .now)
-        guard copies.count < answers.count, rest >= Limits.minimumLease else { return record }
-        if record.completion == .done {
-            try await self.markDone(resource, for: rest)
-        } else if record.completion != nil, let owner = record.owner {
-            var generator = SystemRandomNumberGenerator()
-            // Copies with the same reference count as one holder.
-            let new = RequestID(using: &generator)
-            let id = record.reference.flatMap { RequestID(secret: $0 + new.secret.dropFirst($0.count)) } ?? new
-            try await self.write(
-                record: LockRequest(id: id, resource: resource, owner: owner, lease: rest, contention: .fail)
-            )
+        guard rest >= Limits.minimumLease, let copy = self.copying(record, at: resource, for: rest) else {
+            return record
+        }
+        if copies.count < answers.count(where: { $0 != nil }) {
+            try await self.writeToMajority(resource, write: copy)
+        } else {
+            // The servers that were not awaited may lack the record.
+            for (node, answer) in zip(self.nodes, answers) where answer == nil { copy(node) { _ in } }
         }
         return record
     }
 
-    package func write(record request: LockRequest) async throws {
-        guard request.owner.label != Completion.done.rawValue else {
-            return try await self.markDone(request.resource, for: request.lease)
-        }
-        try await self.writeToMajority(request.resource) { node, done in
-            node.acquire(request, minimumToken: 0) { done($0.map(\.isRecorded)) }
-        }
+    /// Returns the write of a copy; `nil` for a holder that is no record.
+    private func copying(_ record: Holder, at resource: Resource, for rest: Duration) -> Write? {
+        guard record.completion != .done else { return Self.markingDone(resource, for: rest) }
+        guard record.completion != nil, let owner = record.owner else { return nil }
+        var generator = SystemRandomNumberGenerator()
+        // Copies with the same reference count as one holder.
+        let new = RequestID(using: &generator)
+        let id = record.reference.flatMap { RequestID(secret: $0 + new.secret.dropFirst($0.count)) } ?? new
+        return Self.writing(LockRequest(id: id, resource: resource, owner: owner, lease: rest, contention: .fail))
     }
 
-    private func markDone(_ resource: Resource, for retention: Duration) async throws {
-        let command = self.nodes[0].commands.markDone(resource, for: retention)
-        try await self.writeToMajority(resource) { node, done in node.run(command, done: done) }
+    package func write(record request: LockRequest) async throws {
+        try await self.writeToMajority(request.resource, write: Self.writing(request))
+    }
+
+    private static func writing(_ request: LockRequest) -> Write {
+        guard request.owner.label != Completion.done.rawValue else {
+            return Self.markingDone(request.resource, for: request.lease)
+        }
+        return { node, done in node.acquire(request.barging, minimumToken: 0) { done($0.map(\.isRecorded)) } }
+    }
+
+    private static func markingDone(_ resource: Resource, for retention: Duration) -> Write {
+        { node, done in node.run(node.commands.markDone(resource, for: retention), done: done) }
     }
 
     /// Sends a write to all servers, and returns when a majority has accepted it.
-    private func writeToMajority(
-        _ resource: Resource,
-        write: @Sendable (QuorumNode, @escaping @Sendable (Result<Bool, LockError>) -> Void) -> Void
-    ) async throws {
+    private func writeToMajority(_ resource: Resource, write: Write) async throws {
         let needed = self.needed
         let outcome = await FanOut.run(self.nodes.count) { number, done in
             write(self.nodes[number], done)
@@ -81,13 +93,17 @@ extension RedisQuorumLockStore: JobStore {
 
     package func timeOfDay() async throws -> Duration? {
         // The read of a record reports an outage.
-        let times = try? await self.askAll { node, done in node.readTime(done: done) }.compactMap(\.self).sorted()
+        let times = try? await self.askAll { node, done in
+            node.readTime(done: done)
+        } isDecided: { times in
+            times.allSatisfy { time in times.allSatisfy { time - $0 <= ClockMonitor.tolerance } }
+        }.compactMap(\.self).sorted()
         return times.map { $0[$0.count / 2] }
     }
 
     package func write(_ job: StoredJob, under grant: GrantKey, keptFor retention: Duration) async throws -> Bool {
         let command = self.nodes[0].commands.write(job, under: grant, keptFor: retention)
-        let answers = try await self.askAll(command)
+        let answers = try await self.askAll(command) { Set($0).count == 1 }
         if answers.count(where: { $0 == true }) >= self.needed { return true }
         guard answers.count(where: { $0 != false }) >= self.needed else { return false }
         throw LockError(.storeUnavailable, "no majority has accepted the record of \(grant.resource)")
@@ -116,6 +132,9 @@ extension RedisQuorumLockStore: JobStore {
         let commands = self.nodes[0].commands
         let answers = try await self.askAll { node, done in
             node.run(for: names, command: { commands.jobs(named: $0) }, done: done)
+        } isDecided: { replies in
+            // Servers that have no record at all may have lost it.
+            Set(replies).count == 1 && replies[0].contains { $0 != nil }
         }
         var jobs: [Resource: StoredJob] = [:]
         for records in answers {

@@ -25,13 +25,18 @@ import Synchronization
 ///   know them can restart in the meantime, one after the other, and lose them. Two cases remain in which restarts that
 ///   lose data can lower tokens, by as much as such a clock was ahead: without a guard (`guard=off`), and for tokens
 ///   that the server issued before its clock was found to be ahead.
-/// - **No queue order.** The first request that reaches a majority gets a free lock. Each server notifies its waiting
-///   requests in order of arrival, but this does not guarantee their order.
+/// - **No starvation, but no strict order.** Each server has a queue of its own, and notifies the first request in it.
+///   A new request waits behind earlier ones, and a reader stays behind an earlier writer. Two waiting writers do not
+///   wait for each other, because the servers can disagree about their order. So a writer that asks again at the moment
+///   of a release can overtake the first one.
 /// - **No permits**, because n permits on each server would be more than n among all majorities.
 ///
 /// The store reports waits and deadlocks as seen by a majority. Each server reports when a holder of another library
 /// releases the lock there. If the user has no permission for these reports, the first waiting request polls every
 /// 100 ms.
+///
+/// **Slow servers.** A call returns as soon as the replies of a majority decide it. Listings wait for every server that
+/// can be reached. So do the removal of a record, and the search for one that no majority has, because any copy counts.
 ///
 /// The algorithm is that of the Redis documentation ("Distributed Locks with Redis"), including its delayed restarts.
 /// The second round for tokens is that of `NextId` in pottery, and is left out if all servers gave the same token.
@@ -105,7 +110,7 @@ public final class RedisQuorumLockStore: LockStore {
     /// - Parameter handler: The handler, which replaces the previous one. It must not block.
     public func onCaution(_ handler: @escaping @Sendable (RedisCaution) -> Void) { self.warnings.handle(handler) }
 
-    /// Exclusive, shared and update mode, conversions, lock delays, and information about waits, but no queue order.
+    /// Exclusive, shared and update mode, conversions, lock delays, and information about waits, but no strict order.
     public var capabilities: StoreCapabilities {
         StoreCapabilities(
             name: StoreCapabilities.quorumName,
@@ -267,7 +272,8 @@ public final class RedisQuorumLockStore: LockStore {
         switch signal {
         case .granted(let id), .handedOver(let id, _, since: _), .check(let id, after: .zero):
             // This store holds the lock on a majority, and the server offers a missing grant.
-            if self.requests.withLock({ $0.holds(id, at: .now) }) { return self.repair(id, on: node) }
+            let lacksGrant = self.requests.withLock { $0.holds(id, at: .now) && $0[id]?.isUpgrading == false }
+            if lacksGrant { return self.repairGrant(id, on: node) }
             switch self.requests.withLock({ $0.hear(id, isLoss: false, from: node, of: self.nodes.count) }) {
             case .now: self.handlers.emit(.check(id, after: .zero))
             case .soon:

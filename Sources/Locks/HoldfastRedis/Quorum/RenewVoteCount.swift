@@ -7,6 +7,8 @@ struct RenewVote: Sendable {
     let reply: RenewReply
     /// Whether the server has renewed an exclusive lock.
     let isExclusive: Bool
+    /// Whether the server has the lock in update mode although its holder states shared mode, or has a waiting upgrade.
+    let blocksMoreThanStated: Bool
 }
 
 /// Counts the replies of several servers to renewals.

@@ -8,7 +8,7 @@ package import HoldfastCore
 package enum StatusMerge {
     /// Merges the states of one resource.
     ///
-    /// A holder must hold the lock on a majority. A request waits if it waits on any server and does not hold the lock.
+    /// Only what a majority knows counts, because a single server can have missed a release or the end of a wait.
     ///
     /// - Parameters:
     ///   - resource: The resource.
@@ -22,16 +22,6 @@ package enum StatusMerge {
     ) -> ResourceStatus {
         let needed = AcquireVoteCount.majority(of: count)
         let holders = Self.holders(statuses.map(\.holders), needed: needed)
-        let held = Set(holders.compactMap(\.reference))
-        var waiters: [String: Waiter] = [:]
-        // A holder is in both lists if it waits to become exclusive, and where its entry in a queue was not removed.
-        for waiter in statuses.flatMap(\.waiters)
-        where !held.contains(waiter.reference) || waiter.holding.contains(waiter.reference) {
-            let known = waiters[waiter.reference]?.waitingFor ?? .zero
-            if waiters[waiter.reference] == nil || waiter.waitingFor ?? .zero > known {
-                waiters[waiter.reference] = waiter
-            }
-        }
         let delays = statuses.map { $0.restingFor ?? .zero }.sorted(by: >)
         // While the lock delay lasts on so many servers, there is no majority for a grant.
         let blocking = count - needed
@@ -39,12 +29,87 @@ package enum StatusMerge {
         return ResourceStatus(
             resource: resource,
             holders: holders,
-            waiters: waiters.values.sorted {
-                ($0.waitingFor ?? .zero, $1.reference) > ($1.waitingFor ?? .zero, $0.reference)
-            },
+            waiters: Self.waiters(in: statuses, beside: holders, needed: needed),
             restingFor: delay > .zero ? delay : nil
         )
     }
+
+    /// Returns whether the servers that have not replied can change nothing about who holds and waits for some locks.
+    ///
+    /// - Parameters:
+    ///   - replies: For each server that replied, the states of the same resources.
+    ///   - count: The number of all servers.
+    /// - Returns: Whether each holder, exclusive mode and waiter is known to a majority, or cannot be.
+    package static func isDecided(by replies: [[ResourceStatus]], of count: Int) -> Bool {
+        let facts = replies.map { statuses in
+            statuses.flatMap { status in
+                let exclusive = status.holders.filter { $0.mode == .exclusive }
+                return status.holders.map { "\(status.resource) is held by \($0.reference ?? "")" }
+                    + exclusive.map { "\(status.resource) is exclusive for \($0.reference ?? "")" }
+                    + status.waiters.map { "\(status.resource) is awaited by \($0.reference)" }
+                    + (status.restingFor == nil ? [] : ["\(status.resource) has a lock delay"])
+            }
+        }
+        return Self.isDecided(facts: facts, of: count)
+    }
+
+    /// Returns the same for lists of holders.
+    static func isDecided(byHolders lists: [[Holder]], of count: Int) -> Bool {
+        Self.isDecided(facts: lists.map { $0.map { $0.reference ?? "" } }, of: count)
+    }
+
+    private static func isDecided(facts: [[String]], of count: Int) -> Bool {
+        let needed = AcquireVoteCount.majority(of: count)
+        let missing = count - facts.count
+        return Dictionary(grouping: facts.joined(), by: \.self).values.allSatisfy { copies in
+            copies.count >= needed || copies.count + missing < needed
+        }
+    }
+
+    // MARK: - Waiters
+
+    /// Returns the requests that wait on a majority, the oldest first.
+    private static func waiters(in statuses: [ResourceStatus], beside holders: [Holder], needed: Int) -> [Waiter] {
+        let held = Set(holders.compactMap(\.reference))
+        let grants = Dictionary(grouping: statuses.flatMap(\.holders), by: \.reference)
+        // A holder is in both lists if it waits to become exclusive, and where its entry in a queue was not removed.
+        let entries = statuses.flatMap(\.waiters).filter { !held.contains($0.reference) || $0.isUpgrade }
+        let waiters = Dictionary(grouping: entries, by: \.reference).compactMap { reference, copies -> Waiter? in
+            // A server that has already granted what the request waits for knows of it too.
+            let granted = grants[reference]?.count { $0.mode == copies[0].mode } ?? 0
+            guard copies.count + granted >= needed else { return nil }
+            return copies.max { $0.waitingFor ?? .zero < $1.waitingFor ?? .zero }
+        }
+        let ranks = Self.ranks(of: waiters, in: statuses)
+        return waiters.sorted { left, right in
+            (ranks[left.reference] ?? .zero, left.mode.strength, right.reference)
+                > (ranks[right.reference] ?? .zero, right.mode.strength, left.reference)
+        }
+    }
+
+    /// Returns by which age to order each waiter.
+    ///
+    /// A request waits behind an earlier one with a stronger mode, even if only one server has them in that order. It
+    /// then counts as no older than that request, so that a deadlock through both of them is seen.
+    private static func ranks(of waiters: [Waiter], in statuses: [ResourceStatus]) -> [String: Duration] {
+        var ranks: [String: Duration] = [:]
+        // An upgrade goes before all other requests.
+        let highest = Duration.seconds(Int64.max / 2)
+        for waiter in waiters { ranks[waiter.reference] = waiter.isUpgrade ? highest : waiter.waitingFor ?? .zero }
+        for mode in [LockMode.update, .shared] {
+            for status in statuses {
+                var limit = highest
+                for waiter in status.waiters where waiter.fairness == .fair {
+                    guard let rank = ranks[waiter.reference] else { continue }
+                    if waiter.mode == mode { ranks[waiter.reference] = min(rank, limit) }
+                    if waiter.mode.strength > mode.strength { limit = min(rank, limit) }
+                }
+            }
+        }
+        return ranks
+    }
+
+    // MARK: - Holders
 
     /// Returns the holders that are in a majority of several lists, in the order of their grants.
     package static func holders(_ lists: [[Holder]], needed: Int) -> [Holder] {
@@ -72,4 +137,9 @@ package enum StatusMerge {
         result.remaining = end >= .seconds(Int64.max / 2) ? nil : end
         return result
     }
+}
+
+extension LockMode {
+    /// The order of the modes that a majority grants: shared, update, exclusive.
+    fileprivate var strength: Int { self == .exclusive ? 2 : self == .update ? 1 : 0 }
 }

@@ -10,7 +10,8 @@
 --        W  wait limit, or 0
 --        C  claim timeout
 --        P  head start in the queue for its priority, in microseconds
---        F  fair (f), fair without a claim by a waiter of the same store (d), or barging (b)
+--        F  fair (f), fair without a claim by a waiter of the same store (d), fair on a server of a majority (m), or
+--           barging (b)
 --        M  mode: exclusive (x), shared (s), update (u), or one of N permits (pN)
 --        H  references of the locks that the owner holds
 --        N  optional: how many requests wait in the process, in fewer hexadecimal digits than a reference; stored with H
@@ -155,20 +156,30 @@ return for_each_lock(function(key, record_key, third_key, ...)
     return lock.token
   end
 
-  -- The lock is granted if the mode fits and, unless the request is barging itself, all earlier requests are barging.
+  -- The lock is granted if the mode fits, and the request has to let no earlier request go first.
   local position = lock.has_queue == 1 and call('ZRANK', lock.queue_key, id)
-  local function passes(rank)
-    if request.fairness == 'b' or lock.has_queue == 0 then return true end
+  local is_vote = request.fairness == 'm'
+  -- The servers of a majority can have different orders, so two requests must never wait for each other there. A
+  -- queued request waits only behind a stronger mode, which has a later letter: s, u, x. A new one waits behind all,
+  -- except a reader behind readers.
+  local function waits_behind(waiter)
+    if waiter.fairness == 'b' then return false end
+    return not is_vote or waiter.mode > mode or not position and mode ~= 's'
+  end
+  local function find_earlier()
+    if request.fairness == 'b' or lock.has_queue == 0 or is_vote and position and mode == 'x' then return nil end
     local index = 0
     while true do
       local next = call('ZRANGE', lock.queue_key, index, index, 'WITHSCORES')
-      if not next[1] or next[1] == id or (rank and next[2] + 0 > rank) then return true end
-      local waiter = lock.get_waiter(next[1])
-      if not waiter or waiter.fairness ~= 'b' then return false end
+      if not next[1] or next[1] == id or (not position and next[2] + 0 > request.rank) then return nil end
+      local waiter = lock.get_waiter(next[1]) or { mode = 'x', claim_timeout = 0 }
+      if waits_behind(waiter) then return waiter end
       index = index + 1
     end
   end
-  if lock.fits(mode) and passes(not position and request.rank) then
+  local fits = lock.fits(mode)
+  local earlier = fits and find_earlier()
+  if fits and not earlier then
     if position then
       lock.dequeue(id)
       lock.check_queue()
@@ -214,6 +225,9 @@ return for_each_lock(function(key, record_key, third_key, ...)
     -- No message is published when a holder of another library releases the lock.
     if wait < 0 then wait = 1000 end
     if lock.is_foreign and position == 0 then wait = math.min(wait, 100) end
+  elseif earlier then
+    -- The lock is free, and a request that was notified has this long to take it.
+    wait = earlier.claim_timeout + 0
   end
   -- A request without a channel gets no messages.
   if channel == '' then wait = math.min(wait, 100) end

@@ -423,8 +423,9 @@ local function open_lock(keys, minimum_token)
     if redis.pcall('EXISTS', lock.queue_key) ~= 1 then lock.has_queue = 0 end
   end
 
-  -- Completes an upgrade, or grants the lock to all requests at the front of the queue that fit. Barging requests are
-  -- only notified to ask again, and leave the queue unless they do so within their claim timeout.
+  -- Completes an upgrade, or grants the lock to all requests at the front of the queue that fit. Barging requests, and
+  -- those on a server of a majority, are only notified to ask again. They leave the queue unless they do so within
+  -- their claim timeout.
   function lock.grant_next(has_changed)
     if lock.upgrade_since > 0 then
       if call('ZCARD', lock.ends_key) == 1 and lock.delayed_until == 0 then
@@ -458,7 +459,7 @@ local function open_lock(keys, minimum_token)
         end
         redis.pcall('DEL', lock.queue_key, lock.waiters_key)
         lock.has_queue, lock.next_limit = 0, 0
-      elseif waiter.fairness == 'b' then
+      elseif waiter.fairness == 'b' or waiter.fairness == 'm' then
         local has_more_time = waiter.limit == '0' or waiter.limit - lock.ms > waiter.claim_timeout + 0
         -- The notification is due without a change too if the lock was released by another library or version.
         if not has_changed and (not has_more_time or id == lock.caller) then break end

@@ -5,7 +5,7 @@
 -- for each lock; then minimum_token.
 --
 -- Returns for each lock 1 renewed, 2 renewed and asked to release, 3 and 4 the same in another mode than exclusive,
--- 0 lost, -1 unknown.
+-- 5 and 6 the same in update mode for a reader or while an upgrade waits, 0 lost, -1 unknown.
 local lock = open_lock(KEYS, #ARGV % 4 == 1 and ARGV[#ARGV] + 0 or 0)
 local answers, record_ttl = {}, open_server().record_ttl
 for i = 1, #KEYS / lock.step do
@@ -51,7 +51,8 @@ for i = 1, #KEYS / lock.step do
       local has_mode = holder and (mode == '' or mode == holder.mode or mode == 's' and holder.mode == 'u')
       if has_mode and holder.token + 0 >= token then
         local _, revoked = lock.renew_holder(id, entry, lease)
-        answers[i] = 3 + revoked
+        local is_stronger = holder.mode == 'u' and (mode == 's' or lock.upgrade_since > 0)
+        answers[i] = (is_stronger and 5 or 3) + revoked
       end
       lock.save()
     end

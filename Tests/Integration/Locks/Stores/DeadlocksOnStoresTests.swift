@@ -27,6 +27,14 @@ struct DeadlocksOnStoresTests {
         try await DeadlockContract.check { try RedisLockStore(url: url) }
     }
 
+    @Test("Redlock: no deadlock is missed, and none is made up")
+    func redlock() async throws {
+        let servers = [try await RedisServer(), try await RedisServer(), try await RedisServer()]
+        defer { for server in servers { server.kill() } }
+        let hosts = servers.map { "127.0.0.1:\($0.port)" }.joined(separator: ",")
+        try await DeadlockContract.check { try RedisQuorumLockStore(url: "redis://\(hosts)?guard=off&timeout=60s") }
+    }
+
     @Test("PostgreSQL: no deadlock is missed, and none is made up")
     func postgres() async throws {
         let url = try await PostgresRoute.direct.url()

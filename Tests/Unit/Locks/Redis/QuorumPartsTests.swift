@@ -130,6 +130,15 @@ struct QuorumPartsTests {
     }
 
     @Test
+    func `a request that has won a server asks again soon if only a minority has it wait for its turn`() {
+        func isSplit(_ votes: [Vote?]) -> Bool? {
+            if case .blocked(_, let isSplit)? = AcquireVoteCount.outcome(of: votes) { isSplit } else { nil }
+        }
+        #expect(isSplit([Self.granted(1), Self.blocked(), Self.silent]) == true)
+        #expect(isSplit([Self.blocked("a"), Self.blocked(), Self.silent]) == false)
+    }
+
+    @Test
     func `a server that still gives up the last try has no vote and is no outage`() {
         guard case .blocked(_, isSplit: true)? = AcquireVoteCount.outcome(of: [.undoing, .undoing, Self.granted(1)])
         else {
