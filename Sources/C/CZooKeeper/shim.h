@@ -4,10 +4,10 @@
 #define THREADED 1
 #endif
 #include <fcntl.h>
-#include <netinet/in.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <unistd.h>
 #include <zookeeper/zookeeper.h>
 
 // Swift 6 refuses the mutable globals of the header.
@@ -34,15 +34,24 @@ static inline void hf_zk_close_new_pipes(const unsigned char *used) {
     }
 }
 
-/// Has connections to a port close when another program is started.
-static inline void hf_zk_close_connections(int port) {
-    for (int fd = 3; fd < HF_ZK_DESCRIPTORS; fd++) {
-        struct sockaddr_storage peer;
-        socklen_t length = sizeof peer;
-        if (fcntl(fd, F_GETFD) != 0 || getpeername(fd, (struct sockaddr *)&peer, &length) != 0) continue;
-        int found = -1;
-        if (peer.ss_family == AF_INET) found = ntohs(((struct sockaddr_in *)&peer)->sin_port);
-        if (peer.ss_family == AF_INET6) found = ntohs(((struct sockaddr_in6 *)&peer)->sin6_port);
-        if (found == port) fcntl(fd, F_SETFD, FD_CLOEXEC);
-    }
+// The library has no function that returns its socket or leaves a server. From 3.6 on, a handle begins with a pointer
+// to a zsock_t, which the public header describes.
+
+/// Returns the descriptor of a handle's socket, or -1. The library's thread can close it at any time.
+static inline int hf_zk_socket(zhandle_t *handle) {
+    zsock_t *socket = *(zsock_t **)handle;
+    return __atomic_load_n(&socket->sock, __ATOMIC_SEQ_CST);
+}
+
+/// Has the connection of a handle close when another program is started.
+static inline void hf_zk_close_socket_on_exec(zhandle_t *handle) { fcntl(hf_zk_socket(handle), F_SETFD, FD_CLOEXEC); }
+
+/// Shuts the socket of a handle down. The library takes that for a lost connection, and keeps the session.
+static inline void hf_zk_shut_socket_down(zhandle_t *handle) {
+    int number = hf_zk_socket(handle);
+    int copy = fcntl(number, F_DUPFD_CLOEXEC, 0);
+    if (copy < 0) return;
+    // If the library has closed its socket meanwhile, the number may have become that of another one.
+    if (hf_zk_socket(handle) == number) shutdown(copy, SHUT_RDWR);
+    close(copy);
 }

@@ -69,11 +69,15 @@ public struct ZooKeeperConfiguration: Sendable, Hashable {
     /// The users that can read and change the nodes; ``Access/creator`` requires a user.
     public var access: Access
     /// The time after which the servers end the session of a silent client and delete its locks.
-    public var sessionTimeout: Duration
+    ///
+    /// Servers that grant less than a timeout that was set are refused. With the default, the store accepts any session
+    /// of 10 s or more.
+    public var sessionTimeout: Duration { didSet { self.hasDefaultSession = false } }
+    private var hasDefaultSession = true
     /// The `tickTime` of the servers, or `nil` if it is unknown.
     ///
-    /// If it is `nil`, the store assumes ``defaultTick``, but at least a fifth and at most a third of
-    /// ``sessionTimeout``. Set the tick if the servers have a longer one. Otherwise two processes can hold the same
+    /// If it is `nil`, the store assumes ``defaultTick``, but at least a fifth and at most a third of a
+    /// ``sessionTimeout`` that was set. Set the tick if the servers have a longer one. Otherwise two processes can hold the same
     /// lock for a moment when the leader is cut off from the other servers. If the servers have a shorter tick, setting
     /// it lets holders rely on a lock for longer; see ``ZooKeeperLockStore``.
     public var tick: Duration?
@@ -90,8 +94,10 @@ public struct ZooKeeperConfiguration: Sendable, Hashable {
 
     /// The default port of ZooKeeper.
     public static let defaultPort = 2181
-    /// The default of ``sessionTimeout``: five times ``usualTick``.
-    public static let defaultSessionTimeout: Duration = .seconds(10)
+    /// The default of ``sessionTimeout``, with which holders outlast the replacement of a silent leader.
+    public static let defaultSessionTimeout: Duration = .seconds(30)
+    /// The shortest session that is accepted in place of ``defaultSessionTimeout``.
+    private static let shortestDefaultSession: Duration = .seconds(10)
     /// The tick in the sample configuration of ZooKeeper's documentation.
     public static let usualTick: Duration = .seconds(2)
     /// The tick of servers whose configuration sets none (`ZooKeeperServer.DEFAULT_TICK_TIME`).
@@ -175,10 +181,16 @@ public struct ZooKeeperConfiguration: Sendable, Hashable {
         }
     }
 
+    /// The shortest session timeout that the servers may grant.
+    private var shortestSession: Duration {
+        guard self.hasDefaultSession else { return self.sessionTimeout }
+        return max(Self.shortestDefaultSession, (self.tick ?? .zero) * LeaderContact.fewestTicks)
+    }
+
     /// An upper bound for the tick of the servers.
     var slowestTick: Duration {
-        self.tick
-            ?? max(min(Self.defaultTick, self.sessionTimeout / LeaderContact.fewestTicks), self.sessionTimeout / 5)
+        let session = self.shortestSession
+        return self.tick ?? max(min(Self.defaultTick, session / LeaderContact.fewestTicks), session / 5)
     }
 
     static func invalid(_ reason: String) -> LockError {
@@ -196,6 +208,7 @@ public struct ZooKeeperConfiguration: Sendable, Hashable {
         return SessionSettings(
             servers: self.servers,
             sessionTimeout: self.sessionTimeout,
+            shortestTimeout: self.shortestSession,
             tick: self.slowestTick,
             credentials: credentials,
             usesCreatorACL: self.access == .creator,

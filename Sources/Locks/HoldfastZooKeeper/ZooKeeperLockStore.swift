@@ -19,9 +19,12 @@ import Synchronization
 /// That part is shorter than the session timeout because the leader, which measures the timeout, hears from the clients
 /// of other servers only twice per tick. A leader that is cut off from the other servers can also answer for up to two
 /// more ticks. The part is the session timeout minus either half a tick and 15 %, or two ticks and 5 %, whichever is
-/// shorter. With a session timeout of 10 s and the default tick (``ZooKeeperConfiguration/tick``) it is 3.5 s. The
+/// shorter. With the default session timeout and tick (``ZooKeeperConfiguration/tick``) it is 22.5 s. The
 /// store confirms a grant or a renewal only when it is certain that the leader keeps the session for that long. An idle
 /// session sends a request to the leader every 4 % of its timeout.
+///
+/// If a server leaves requests unanswered for 5 % of the session timeout, and at least a second, the store moves its
+/// session to the next server. With a single host it waits for 20 %, and then connects to that host again.
 ///
 /// The store watches nodes with at most 700 KiB of paths per session, because a client with more watches cannot
 /// reconnect. Beyond that limit it checks the node of a grant at each renewal, and polls for requests that wait.
@@ -61,8 +64,15 @@ public final class ZooKeeperLockStore: LockStore {
     let lastJobSweep = Mutex<Instant?>(nil)
     private let listener: Mutex<Int?> = Mutex(nil)
 
-    /// The abilities of the store, which depend on the layout.
-    public let capabilities: StoreCapabilities
+    /// The abilities that do not depend on the session.
+    let fixedCapabilities: StoreCapabilities
+
+    /// The abilities of the store, which depend on the layout and on the session that the servers grant.
+    public var capabilities: StoreCapabilities {
+        var capabilities = self.fixedCapabilities
+        capabilities.sessionLease = self.session.lease
+        return capabilities
+    }
 
     /// Creates a store from a URL without connecting.
     ///
@@ -83,7 +93,7 @@ public final class ZooKeeperLockStore: LockStore {
         self.session = SessionPool.session(for: configuration.sessionSettings)
         self.machine = Mutex(QueueMachine(layout: configuration.layout, origin: generator.next()))
         self.deletions = DeletionQueue(timeout: configuration.timeout, layout: configuration.layout)
-        self.capabilities = Self.capabilities(configuration)
+        self.fixedCapabilities = Self.capabilities(configuration)
         let key = self.session.listen { [weak self] event in
             self?.handle(event)
             return self != nil
@@ -113,7 +123,7 @@ public final class ZooKeeperLockStore: LockStore {
     }
 
     private static func capabilities(_ configuration: ZooKeeperConfiguration) -> StoreCapabilities {
-        StoreCapabilities(
+        var capabilities = StoreCapabilities(
             name: "zookeeper",
             scope: .network,
             modes: configuration.layout == .curator ? Set(LockMode.Kind.allCases) : [.exclusive, .shared],
@@ -121,12 +131,13 @@ public final class ZooKeeperLockStore: LockStore {
             showsWaits: true,
             delaysAfterLoss: false,
             prioritizes: false,
-            barges: false,
-            sessionLease: LeaderContact.sessionLease(
-                session: configuration.sessionTimeout,
-                tick: configuration.slowestTick
-            )
+            barges: false
         )
+        capabilities.longestSessionLease = LeaderContact.sessionLease(
+            session: configuration.sessionTimeout,
+            tick: configuration.slowestTick
+        )
+        return capabilities
     }
 
     /// Registers a handler for signals; see ``LockStore/subscribe(_:)``.

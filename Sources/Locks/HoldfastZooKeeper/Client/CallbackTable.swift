@@ -68,6 +68,8 @@ final class CallbackTable: Sendable {
         let handler: @Sendable (SessionEvent) -> Void
         /// The number of calls that the library has not completed.
         var pending = 0
+        /// The number of calls that a server has answered.
+        var replies = 0
         /// The earliest deadline of the pending calls that are not late, or one that was earlier; `nil` without calls.
         var nextDeadline: ContinuousClock.Instant?
         /// The size in bytes of all watches that the servers keep, in the packet that restores them.
@@ -263,6 +265,11 @@ final class CallbackTable: Sendable {
         self.state.withLock { $0.handles[handle]?.pending ?? 0 }
     }
 
+    /// Returns the number of calls on a handle that a server has answered.
+    func replies(on handle: UInt) -> Int {
+        self.state.withLock { $0.handles[handle]?.replies ?? 0 }
+    }
+
     /// Fails the calls whose deadline has passed.
     ///
     /// The library can still complete them later, which then has no effect for the caller. The table is searched only
@@ -310,6 +317,7 @@ final class CallbackTable: Sendable {
             guard let entry = state.calls.removeValue(forKey: number) else { return (nil, nil) }
             guard let owner = state.handles.index(forKey: entry.call.handle) else { return (entry, nil) }
             state.handles.values[owner].pending -= 1
+            if isAnswer, reply.code.isAnswer { state.handles.values[owner].replies += 1 }
             let isTold = isAnswer && entry.call.reachesLeader && reply.code.isAnswer
             return (entry, isTold ? state.handles.values[owner].handler : nil)
         }

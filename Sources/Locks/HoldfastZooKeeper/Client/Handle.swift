@@ -119,6 +119,20 @@ final class Handle: Sendable {
         self.state.withLock { state in unsafe (state.pointer?.raw).map { unsafe zoo_state($0) } }
     }
 
+    /// Keeps programs that this process starts from inheriting the connection.
+    func closeSocketOnExec() {
+        self.state.withLock { state in
+            if let raw = unsafe state.pointer?.raw { unsafe hf_zk_close_socket_on_exec(raw) }
+        }
+    }
+
+    /// Ends the connection or the attempt to connect, so that the library takes the session to the next server.
+    func leaveServer() {
+        self.state.withLock { state in
+            if let raw = unsafe state.pointer?.raw { unsafe hf_zk_shut_socket_down(raw) }
+        }
+    }
+
     // MARK: - Calls
 
     /// Sends a call.

@@ -60,6 +60,10 @@ final class Session: Sendable {
         var phase = Phase.idle
         var epoch = 0
         var handle: Handle?
+        /// Until the first connection, that of the shortest session that would be accepted.
+        var timing: SessionTiming
+        var wasConnected = false
+        var silence = SilenceWatch()
         /// The bound for the leader's timeout of this session.
         var contact: LeaderContact
         /// When the last request was sent that only keeps the session alive.
@@ -78,9 +82,9 @@ final class Session: Sendable {
         var nextListener = 0
 
         /// Returns whether the leader certainly keeps a session until a given time.
-        func isKept(epoch: Int, until end: Instant, timeout: Duration) -> Bool {
+        func isKept(epoch: Int, until end: Instant) -> Bool {
             guard self.epoch == epoch, let since = self.contact.since else { return false }
-            return since.advanced(by: timeout) >= end
+            return since.advanced(by: self.timing.timeout) >= end
         }
     }
 
@@ -101,7 +105,8 @@ final class Session: Sendable {
 
     init(_ settings: SessionSettings) {
         self.settings = settings
-        self.state = Mutex(State(contact: settings.contact))
+        let timing = SessionTiming(timeout: settings.shortestTimeout, settings: settings)
+        self.state = Mutex(State(timing: timing, contact: timing.contact))
         self.timer = Ticker(every: Self.tick)
         self.timer.start { [weak self] in self?.ticked() }
     }
@@ -120,9 +125,15 @@ final class Session: Sendable {
         }
     }
 
+    /// The session timeout; see ``SessionTiming``.
+    var timeout: Duration { self.state.withLock { $0.timing.timeout } }
+
+    /// How long a holder can rely on a lock.
+    var lease: Duration { self.state.withLock { $0.timing.lease } }
+
     /// Returns whether the leader certainly keeps a session and its nodes until a given time.
     func isKept(epoch: Int, until end: Instant) -> Bool {
-        self.state.withLock { $0.isKept(epoch: epoch, until: end, timeout: self.settings.sessionTimeout) }
+        self.state.withLock { $0.isKept(epoch: epoch, until: end) }
     }
 
     /// Waits until the leader certainly keeps a session until a given time; all waiting callers share one request.
@@ -136,7 +147,7 @@ final class Session: Sendable {
     func confirm(_ connection: Connection, isKeptUntil end: Instant, by deadline: Instant) async -> Bool {
         await withCheckedContinuation { (continuation: CheckedContinuation<Bool, Never>) in
             let answer = self.state.withLock { state -> Bool? in
-                if state.isKept(epoch: connection.epoch, until: end, timeout: self.settings.sessionTimeout) {
+                if state.isKept(epoch: connection.epoch, until: end) {
                     return true
                 }
                 guard case .connected(let present) = state.phase, present.epoch == connection.epoch,
@@ -179,10 +190,9 @@ final class Session: Sendable {
         let (kept, refused) = self.state.withLock { state -> ([Confirmation], [Confirmation]) in
             guard !state.confirmations.isEmpty else { return ([], []) }
             let present: Int? = if case .connected(let connection) = state.phase { connection.epoch } else { nil }
-            let timeout = self.settings.sessionTimeout
             var (kept, refused, waiting) = ([Confirmation](), [Confirmation](), [Confirmation]())
             for wait in state.confirmations {
-                if state.isKept(epoch: wait.epoch, until: wait.end, timeout: timeout) {
+                if state.isKept(epoch: wait.epoch, until: wait.end) {
                     kept.append(wait)
                 } else if wait.epoch != present || wait.deadline <= now {
                     refused.append(wait)
@@ -297,7 +307,7 @@ final class Session: Sendable {
         let epoch = self.state.withLock { state -> Int? in
             guard case .connecting = state.phase else { return nil }
             state.epoch += 1
-            state.contact = self.settings.contact
+            state.contact = state.timing.contact
             state.contact.began(at: .now)
             state.lastApart = nil
             return state.epoch
@@ -351,14 +361,14 @@ final class Session: Sendable {
     private func connected(epoch: Int) {
         guard let handle = self.state.withLock({ $0.epoch == epoch ? $0.handle : nil }), let session = handle.session
         else { return }
-        for port in self.settings.ports { hf_zk_close_connections(port) }
+        handle.closeSocketOnExec()
         let negotiated: Duration = .milliseconds(Int64(session.timeout))
-        guard negotiated >= self.settings.sessionTimeout else {
+        guard negotiated >= self.timeout else {
             // The servers would end the session while holders still rely on their locks.
             let error = LockError(
                 .storeRefused,
                 "ZooKeeper at \(self.settings.address) ends sessions after \(negotiated.brief), before the "
-                    + "\(self.settings.sessionTimeout.brief) that were requested; add ?session=\(session.timeout)ms to "
+                    + "\(self.timeout.brief) that are needed; add ?session=\(session.timeout)ms to "
                     + "the store's URL, or raise the server's maxSessionTimeout"
             )
             return self.fail(epoch: epoch, with: error)
@@ -366,13 +376,24 @@ final class Session: Sendable {
         let isUp = handle.connectionState == ZOO_CONNECTED_STATE
         self.state.withLock { state in
             guard state.epoch == epoch else { return }
+            if !state.wasConnected { self.adopt(timeout: negotiated, in: &state) }
             state.lastProblem = nil
+            state.silence.connected()
             state.contact.moved()
             // The leader accepted the current connection after the handle was last seen without one.
             if isUp, let apart = state.lastApart { state.contact.began(at: apart) }
         }
         let connection = Connection(epoch: epoch, handle: handle, id: session.id)
         self.enter(.connected(connection), epoch: epoch, tell: .connected(connection))
+    }
+
+    /// Adopts the timeout of the first session; holders rely on it, so later sessions must not be shorter.
+    private func adopt(timeout negotiated: Duration, in state: inout State) {
+        let start = state.contact.since
+        state.wasConnected = true
+        state.timing = SessionTiming(timeout: min(negotiated, self.settings.sessionTimeout), settings: self.settings)
+        state.contact = state.timing.contact
+        if let start { state.contact.began(at: start) }
     }
 
     private func suspended(epoch: Int) {
@@ -435,10 +456,28 @@ final class Session: Sendable {
             self.state.withLock { if $0.epoch == epoch { $0.lastApart = now } }
         }
         if let handle {
+            self.leaveSilentServer(of: handle)
             CallbackTable.shared.endLate(on: handle.number, at: now)
             CallbackTable.shared.poll(on: handle.number, at: now)
         }
         self.tell(.tick(now), to: listeners)
+    }
+
+    /// Moves the session to the next server if the present one has been silent for too long.
+    private func leaveSilentServer(of handle: Handle) {
+        let replies = CallbackTable.shared.replies(on: handle.number)
+        let isPending = CallbackTable.shared.pending(on: handle.number) > 0
+        let isSilent = self.state.withLock { state in
+            let isWaiting = if case .connected = state.phase { isPending } else { true }
+            return state.silence.pass(
+                Self.tick,
+                replies: replies,
+                isWaiting: isWaiting,
+                patience: self.settings.patience
+            )
+        }
+        // The timer must not wait for the handle's lock.
+        if isSilent { self.lifecycle.async { handle.leaveServer() } }
     }
 
     private func tell(_ event: Event, to listeners: [Int: @Sendable (Event) -> Bool]) {

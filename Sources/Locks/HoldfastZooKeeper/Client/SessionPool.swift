@@ -19,7 +19,9 @@ struct Secret: Sendable, Hashable, CustomStringConvertible, CustomDebugStringCon
 /// The settings that stores must have in common to share a session.
 struct SessionSettings: Sendable, Hashable {
     let servers: [String]
+    /// The session timeout to ask for, and the shortest one to accept.
     let sessionTimeout: Duration
+    let shortestTimeout: Duration
     /// An upper bound for the tick of the servers.
     let tick: Duration
     /// The credentials as `user:password`.
@@ -33,17 +35,23 @@ struct SessionSettings: Sendable, Hashable {
     /// The servers, for messages.
     var address: String { self.servers.joined(separator: ",") }
     /// The servers in the form that the library expects: without brackets, and with the port after the last colon.
+    ///
+    /// After a failure the library skips one server, so that it would never try half of an even number of them. The
+    /// first one is then named twice.
     var addresses: String {
-        self.servers.map { $0.filter { $0 != "[" && $0 != "]" } }.joined(separator: ",")
+        let servers = self.servers + self.servers.prefix(self.servers.count.isMultiple(of: 2) ? 1 : 0)
+        return servers.map { $0.filter { $0 != "[" && $0 != "]" } }.joined(separator: ",")
     }
+
+    /// How long a server may be silent before the session leaves it.
+    ///
+    /// Leaving makes the pending calls fail. With one host, the next connection may well lead to the same server.
+    var patience: Duration { max(self.sessionTimeout / (self.servers.count > 1 ? 20 : 5), .seconds(1)) }
 
     /// The ports of the servers.
     var ports: Set<Int32> {
         Set(self.servers.compactMap { Int32($0[$0.index(after: $0.lastIndex(of: ":") ?? $0.startIndex)...]) })
     }
-
-    /// The initial state of the leader's timeout for a new session.
-    var contact: LeaderContact { LeaderContact(session: self.sessionTimeout, tick: self.tick) }
 }
 
 /// The sessions of this process, which stores with equal settings share.

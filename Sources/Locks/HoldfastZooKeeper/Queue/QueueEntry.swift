@@ -192,8 +192,6 @@ extension QueueMachine {
 
     /// A holder's wait for an upgrade to exclusive mode.
     struct Upgrade: Sendable {
-        /// The references of the grants that the owner holds while it waits.
-        let holding: [String]
         /// The name of another holder's node, which is watched or about to be.
         var blocker: String?
         var watch: UInt?

@@ -21,7 +21,7 @@ extension QueueMachine {
         /// The grant waits for exclusive mode until another holder's node is deleted.
         ///
         /// The references of the other grants that the owner holds are used to find deadlocks.
-        case waiting(behind: LockName, holding: [String])
+        case waiting(behind: LockName)
     }
 
     mutating func convert(_ attempt: Attempt, step: ConversionStep) {
@@ -40,8 +40,8 @@ extension QueueMachine {
         case .replaced(let name, let reply): self.adopt(name, reply: reply, of: id)
         case .kept(let name): if hold.successor == name { self.entries[id]?.hold?.successor = nil }
         case .unsettled: self.entries[id]?.hold?.isUnsettled = hold.successor != nil
-        case .waiting(let other, let holding):
-            self.entries[id]?.hold?.upgrade = Upgrade(holding: holding)
+        case .waiting(let other):
+            self.entries[id]?.hold?.upgrade = Upgrade()
             self.wait(toUpgrade: id, behind: other.text)
         }
     }

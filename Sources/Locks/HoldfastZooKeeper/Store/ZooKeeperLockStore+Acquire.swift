@@ -22,7 +22,7 @@ extension ZooKeeperLockStore {
     /// - Throws: ``LockError``. The request can have taken effect unless the message says otherwise.
     public func acquire(_ request: LockRequest) async throws -> AcquireReply {
         let start = Instant.now
-        try self.capabilities.check(request)
+        try self.fixedCapabilities.check(request)
         let context = try await self.connect()
         let reply = try await self.joinQueue(request, in: context)
         if case .granted = reply {

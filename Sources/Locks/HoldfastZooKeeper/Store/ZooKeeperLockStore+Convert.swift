@@ -45,7 +45,7 @@ extension ZooKeeperLockStore {
                 return try await self.upgrade(entry.attempt, in: context)
             }
             // An upgrade that is cancelled, or whose reply was lost, must not continue to block new holders.
-            guard try await self.replaceNode(of: id, mode: hold.mode, standing: .held, in: context) else {
+            guard try await self.replaceNode(of: id, mode: hold.mode, in: context) else {
                 return .lost
             }
             if hold.mode == conversion.mode { return .converted(hold.token) }
@@ -76,21 +76,21 @@ extension ZooKeeperLockStore {
         let (old, new) = (hold.mode, conversion.mode)
         if old != .exclusive, old != .update || new != .shared {
             // The new mode can be more restrictive, so new holders are blocked until the others are known.
-            guard try await self.replaceNode(of: id, mode: old, standing: .upgrade, in: context),
+            guard try await self.replaceNode(of: id, mode: old, upgrading: conversion, in: context),
                 let others = try await self.otherHolders(beside: attempt, in: context)
             else { return .lost }
             if !new.isCompatible(with: others.map(\.mode)) {
                 if conversion.contention == .queue, new == .exclusive, old == .update {
-                    let step = QueueMachine.ConversionStep.waiting(behind: others[0], holding: conversion.holding)
+                    let step = QueueMachine.ConversionStep.waiting(behind: others[0])
                     self.handle(.conversion(attempt, step), in: context)
                     return await self.wait(for: others, below: attempt.parent, in: context)
                 }
-                guard try await self.replaceNode(of: id, mode: old, standing: .held, in: context) else { return .lost }
+                guard try await self.replaceNode(of: id, mode: old, in: context) else { return .lost }
                 return .busy(blockers: await self.describe(others, below: attempt.parent, in: context))
             }
             if new == .exclusive { return try await self.upgrade(attempt, in: context) }
         }
-        let isReplaced = try await self.replaceNode(of: id, mode: new, standing: .held, in: context)
+        let isReplaced = try await self.replaceNode(of: id, mode: new, in: context)
         return isReplaced ? .converted(hold.token) : .lost
     }
 
@@ -135,11 +135,13 @@ extension ZooKeeperLockStore {
 
     /// Replaces the node of a grant.
     ///
+    /// With a conversion, the new node is an upgrade node, and names the locks that its owner holds while it waits.
+    ///
     /// - Returns: Whether the lock is still held.
     private func replaceNode(
         of id: RequestID,
         mode: LockMode,
-        standing: LockName.Standing,
+        upgrading conversion: Conversion? = nil,
         in context: CallContext
     ) async throws(LockError) -> Bool {
         for _ in 0..<Self.maximumReplacements {
@@ -156,34 +158,41 @@ extension ZooKeeperLockStore {
             let name = LockName(
                 guid: self.machine.withLock { $0.nextGUID(for: id) },
                 mode: mode,
-                standing: standing,
+                standing: conversion == nil ? .held : .upgrade,
                 sequence: old.name.sequence,
                 layout: self.configuration.layout
             )
-            if let isHeld = try await self.replace(old.name, version: version, by: name, of: entry.attempt, in: context)
-            {
-                return isHeld
-            }
+            let replacement = Replacement(
+                old: old.name,
+                version: version,
+                new: name,
+                holding: conversion?.holding ?? []
+            )
+            if let isHeld = try await self.perform(replacement, of: entry.attempt, in: context) { return isHeld }
         }
         throw LockError(.storeUnavailable, "others changed the lock at each attempt to change its mode")
     }
 
-    /// Replaces a version of a grant's node.
-    ///
+    /// The replacement of one version of a grant's node.
+    private struct Replacement {
+        let old: LockName
+        let version: Int32
+        let new: LockName
+        let holding: [String]
+    }
+
     /// - Returns: Whether the lock is still held; `nil` if the node has another version by now.
-    private func replace(
-        _ old: LockName,
-        version: Int32,
-        by name: LockName,
+    private func perform(
+        _ replacement: Replacement,
         of attempt: Attempt,
         in context: CallContext
     ) async throws(LockError) -> Bool? {
-        let id = attempt.request.id
+        let (id, old, name) = (attempt.request.id, replacement.old, replacement.new)
         guard let hold = self.entry(of: id)?.hold else { return false }
         let data = NodeData(
             owner: attempt.request.owner,
-            session: self.configuration.sessionTimeout,
-            holding: attempt.request.holding,
+            session: self.session.timeout,
+            holding: replacement.holding,
             token: hold.token.rawValue,
             revoke: hold.isRevocationRequested,
             held: hold.since.duration(to: .now)
@@ -194,7 +203,7 @@ extension ZooKeeperLockStore {
             LockPath.child(old.text, of: attempt.parent), LockPath.child(name.text, of: attempt.parent)
         )
         let reply = await context.reply(
-            to: .replace(path: path, version: version, by: newPath, data: data.bytes(with: self.owners))
+            to: .replace(path: path, version: replacement.version, by: newPath, data: data.bytes(with: self.owners))
         )
         guard reply.code == .ok else {
             self.handle(.conversion(attempt, reply.code.hadNoEffect ? .kept(without: name) : .unsettled), in: context)

@@ -105,6 +105,7 @@ extension ZooKeeperLockStore {
         case holders
         /// The first 1000 nodes, which take a server about a tenth of a second.
         case first
+        case all
     }
 
     private static var maximumDescribed: Int { 1000 }
@@ -154,6 +155,7 @@ extension ZooKeeperLockStore {
     private static func names(of part: QueuePart, in view: QueueView) -> [String] {
         switch part {
         case .holders: view.possibleHolders.map { view.contenders[$0].text }
+        case .all: view.contenders.map(\.text)
         case .first: view.contenders.prefix(Self.maximumDescribed).map(\.text)
         }
     }
@@ -245,7 +247,7 @@ extension ZooKeeperLockStore {
             mode: name.mode,
             waitingFor: moment.map { moment in reply.stat.map { Self.time(from: $0.createdAt, to: moment) } }
                 ?? age.map { $0 + .milliseconds(data.waited ?? 0) },
-            holding: own?.request.holding ?? data.holding,
+            holding: data.holding,
             note: own == nil ? data.note : nil
         ).standing(for: own.map(\.waitersInProcess) ?? data.waiters)
     }
@@ -254,8 +256,7 @@ extension ZooKeeperLockStore {
     private func upgrader(_ name: LockName, node reply: CallReply, at moment: Int64?) -> Waiter {
         var waiter = self.waiter(name, node: reply, at: moment)
         waiter.mode = .exclusive
-        let holding = self.entry(of: name)?.hold?.upgrade?.holding
-        waiter.holding = [waiter.reference] + (holding ?? waiter.holding.filter { $0 != waiter.reference })
+        waiter.holding = [waiter.reference] + waiter.holding.filter { $0 != waiter.reference }
         return waiter
     }
 

@@ -29,7 +29,7 @@ extension ZooKeeperLockStore {
     ///   - context: The connection.
     /// - Throws: ``LockError`` if that is not confirmed before the deadline of the context.
     func confirmSession(for lease: Duration, from start: Instant, in context: CallContext) async throws {
-        let end = start.advanced(by: self.capabilities.sessionLease.map { min(lease, $0) } ?? lease)
+        let end = start.advanced(by: min(lease, self.session.lease))
         guard !self.session.isKept(epoch: context.connection.epoch, until: end) else { return }
         guard await self.session.confirm(context.connection, isKeptUntil: end, by: context.deadline) else {
             throw LockError(
@@ -132,7 +132,7 @@ extension ZooKeeperLockStore {
         let name = LockName.prefix(guid: attempt.guid, mode: request.mode, layout: self.configuration.layout)
         var data = NodeData(
             owner: request.owner,
-            session: self.configuration.sessionTimeout,
+            session: self.session.timeout,
             holding: request.holding
         )
         if request.waited > .zero { data.waited = UInt32(clamping: request.waited.millisecondsRoundedUp) }

@@ -49,7 +49,7 @@ extension ZooKeeperLockStore {
                 else { continue }
                 guard found.count < Limits.maximumWaitGraph else { return Self.withoutDebts(found) }
                 let parent = self.path(of: resource)
-                guard let queue = try await self.read(.first, ofQueueAt: parent, in: context) else { continue }
+                guard let queue = try await self.read(.all, ofQueueAt: parent, in: context) else { continue }
                 let status = self.describe(queue, of: resource, at: now)
                 // The wait can have ended before its node is deleted.
                 guard status.waiters.contains(where: { $0.owner == owner }) else { continue }

@@ -105,14 +105,13 @@ struct EnsembleTests {
         }
     }
 
-    @Test("a leader that hangs costs no lock that is held through another server", .row("Z5"))
-    func leaderFrozenElsewhere() async throws {
+    @Test("a leader that hangs costs no lock, whichever server a client uses", .row("Z5"))
+    func leaderSilent() async throws {
         let ensemble = try await ZooKeeperEnsemble()
         for round in 0..<5 {
             let leader = try #require(ensemble.leader)
-            let hosts = ensemble.servers.filter { $0 !== leader }.map(\.hosts).joined(separator: ",")
             // Who knows the tick believes for longer, and here for longer than a new leader takes.
-            let url = "zookeeper://\(hosts)/locks?sharing=no&session=10s&tick=200ms&timeout=2s"
+            let url = "zookeeper://\(ensemble.hosts)/locks?sharing=no&session=10s&tick=200ms&timeout=2s"
             try await withLockService(store: try ZooKeeperLockStore(url: url)) { locks in
                 let lease = try await locks.acquire("kept")
                 leader.pause()

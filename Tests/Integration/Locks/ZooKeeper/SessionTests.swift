@@ -52,6 +52,57 @@ struct SessionTests {
         withExtendedLifetime(first) {}
     }
 
+    @Test("The default session lasts 30 s, which gives the first lock a lease of 22.5 s")
+    func defaultSession() async throws {
+        let root = try await SharedRoot()
+        let store = try ZooKeeperLockStore(url: "zookeeper://\(root.server.hosts)\(root.path)?sharing=no&timeout=60s")
+        var configuration = LockServiceConfiguration()
+        configuration.outageTimeout = .seconds(60)
+        let lease = try await withLockService(store: store, configuration: configuration) { locks in
+            try await locks.withLock("x") { $0.grant.lease }
+        }
+        #expect(lease == .milliseconds(22_500))
+    }
+
+    @Test("A session that the servers may shorten gives the lease of the session that they grant")
+    func shortenedSession() async throws {
+        let root = try await SharedRoot()
+        let settings = SessionSettings(
+            servers: [root.server.hosts],
+            sessionTimeout: .seconds(90),
+            shortestTimeout: .seconds(40),
+            tick: .seconds(3),
+            credentials: nil,
+            usesCreatorACL: false,
+            group: 0
+        )
+        let session = Session(settings)
+        #expect(session.timeout == .seconds(40))
+        _ = try await session.connect(by: .now + .seconds(60))
+        #expect(session.timeout == .seconds(60))
+        #expect(session.lease == .milliseconds(49_500))
+        await session.close()
+    }
+
+    @Test("A session leaves a silent server and keeps its locks, with two and with three addresses", arguments: [2, 3])
+    func silentServer(count: Int) async throws {
+        let root = try await SharedRoot()
+        let proxies = try (0..<count).map { _ in try FaultProxy(to: root.server.port, isFramed: false) }
+        let hosts = proxies.map { "127.0.0.1:\($0.port)" }.joined(separator: ",")
+        let store = try ZooKeeperLockStore(url: "zookeeper://\(hosts)\(root.path)?sharing=no&session=60s&tick=200ms")
+        let request = Fixture.request("x")
+        try await Fixture.running([store]) {
+            try #require(try await Fixture.insist(store, request).token != nil)
+            for proxy in proxies.filter({ $0.requestBytes > 0 }).prefix(count - 1) { proxy.hold() }
+            // The client library alone would leave after 40 s.
+            try await eventually("the session stays with the silent server", within: .seconds(35)) {
+                (try? await store.renew([Renewal(key: request.key, lease: request.lease)])) == [
+                    .renewed(revokeRequested: false)
+                ]
+            }
+        }
+    }
+
     @Test("A server that shortens sessions below what was asked for is refused with advice")
     func shortSessions() async throws {
         let root = try await SharedRoot()

@@ -91,7 +91,7 @@ struct ConfigurationTests {
 
     @Test(
         "Sessions that leave nothing to believe in are refused, with one that works",
-        arguments: [("session=5s&tick=2s", "session=6s"), ("session=4s", "session=6s"), ("tick=4s", "session=12s")]
+        arguments: [("session=5s&tick=2s", "session=6s"), ("session=4s", "session=6s"), ("tick=11s", "session=33s")]
     )
     func shortSessions(_ settings: String, _ advice: String) throws {
         let error = #expect(throws: LockError.self) { _ = try ZooKeeperLockStore(url: "zookeeper://h?\(settings)") }
@@ -105,6 +105,22 @@ struct ConfigurationTests {
         let configuration = try ZooKeeperConfiguration(url: "zookeeper://[::1],[2001:db8::7]:2182,h:3")
         #expect(configuration.servers == ["[::1]:2181", "[2001:db8::7]:2182", "h:3"])
         #expect(configuration.sessionSettings.addresses == "::1:2181,2001:db8::7:2182,h:3")
+    }
+
+    @Test("The library gets an odd number of addresses, because it tries every second one")
+    func evenAddresses() throws {
+        #expect(try ZooKeeperConfiguration(url: "zookeeper://a:1,b:2").sessionSettings.addresses == "a:1,b:2,a:1")
+    }
+
+    @Test(
+        "Only the default session may be shortened by the servers, and it assumes their default tick",
+        arguments: [("", 10, 3), ("?tick=5s", 15, 5), ("?session=30s", 30, 6)]
+    )
+    func shortestSession(_ query: String, _ shortest: Int, _ tick: Int) throws {
+        let settings = try ZooKeeperConfiguration(url: "zookeeper://h\(query)").sessionSettings
+        #expect(settings.sessionTimeout == .seconds(30))
+        #expect(settings.shortestTimeout == .seconds(shortest))
+        #expect(settings.tick == .seconds(tick))
     }
 
     @Test("Ticks that are none are refused", arguments: ["session=3s&tick=2s", "tick=0s", "tick=x"])

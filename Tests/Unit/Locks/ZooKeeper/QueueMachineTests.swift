@@ -239,7 +239,7 @@ struct QueueMachineTests {
             Issue.record("the reader is not found")
             return
         }
-        queue.handle(.conversion(attempt, .waiting(behind: other, holding: [])))
+        queue.handle(.conversion(attempt, .waiting(behind: other)))
         queue.run()
         let newcomer = Fixture.request("q", mode: .shared)
         let asked = queue.acquire(newcomer, in: 1)
@@ -390,7 +390,7 @@ private struct RandomRun {
             else { return }
             self.active[index].upgrade = nil
             if let other = others.first {
-                self.queue.handle(.conversion(attempt, .waiting(behind: other, holding: [])), in: client.store)
+                self.queue.handle(.conversion(attempt, .waiting(behind: other)), in: client.store)
             } else {
                 self.queue.ask(in: client.store) { .upgrade(client.request.id, asker: $0) }
             }
