@@ -234,7 +234,7 @@ format: ## Format the sources in place
 	@$(SWIFT) format --in-place --parallel --recursive Sources Tests Benchmarks Package.swift Examples/Sources Examples/VaporShop Examples/Package.swift
 
 bench: export HOLDFAST_STORE := $(value STORE)
-bench: command ## Measure the rates of the README: in memory, on SQLite and on Redis (STORE=URL for another store)
+bench: command ## Measure the rates of the README: in memory, on SQLite, Redis and Redlock (STORE=URL for another store)
 	@.ci/bootstrap redis-server
 	@python3 -B Benchmarks/headline.py .build/release/holdfast
 	@$(MAKE) --no-print-directory bench-cache

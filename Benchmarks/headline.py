@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Prints the rates of the README for this machine, as medians of three interleaved rounds.
 
-It measures memory, SQLite and a private Redis server, or else only the store whose URL is in HOLDFAST_STORE.
+It measures memory, SQLite, a private Redis server and a Redlock of three, or else only the store whose URL is in HOLDFAST_STORE.
 """
 
 import argparse

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Measures `withLock` of optimised `holdfast` programs in memory, in SQLite and on a private Redis server.
+"""Measures `withLock` of optimised `holdfast` programs in memory, in SQLite, and on private Redis servers.
 
 compare       cycles per second of each program: medians of interleaved rounds
 growth        an SVG plot, on stdout, of how the cost grows for the first program; needs matplotlib
@@ -14,22 +14,36 @@ import statistics
 import subprocess
 import sys
 import tempfile
+from collections.abc import Iterator
 
 
 @contextlib.contextmanager
-def private_stores():
-    """Gives the URLs of the stores by their names."""
+def private_redis(folder: str) -> Iterator[str]:
+    """Gives the address of a new Redis server."""
     with socket.create_server(("127.0.0.1", 0)) as probe:
         port = probe.getsockname()[1]
-    with tempfile.TemporaryDirectory() as folder:
-        command = ["redis-server", "--port", str(port), "--bind", "127.0.0.1", "--save", "", "--dir", folder]
-        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as server:
-            try:
-                if not any("Ready to accept" in line for line in server.stdout):
-                    sys.exit("redis-server did not start")
-                yield {"memory": "memory:", "SQLite": f"sqlite:{folder}/locks.db", "Redis": f"redis://127.0.0.1:{port}"}
-            finally:
-                server.terminate()
+    command = ["redis-server", "--port", str(port), "--bind", "127.0.0.1", "--save", "", "--dir", folder]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as server:
+        try:
+            if not any("Ready to accept" in line for line in server.stdout or []):
+                sys.exit("redis-server did not start")
+            yield f"127.0.0.1:{port}"
+        finally:
+            server.terminate()
+
+
+@contextlib.contextmanager
+def private_stores() -> Iterator[dict[str, str]]:
+    """Gives the URLs of the stores by their names."""
+    with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as servers:
+        single, *majority = [servers.enter_context(private_redis(folder)) for _ in range(4)]
+        yield {
+            "memory": "memory:",
+            "SQLite": f"sqlite:{folder}/locks.db",
+            "Redis": f"redis://{single}",
+            # With the restart guard, new servers would grant no lock for a minute.
+            "Redlock": f"redis://{','.join(majority)}?guard=off",
+        }
 
 
 def bench(command, **options):
