@@ -202,7 +202,6 @@ final class ServiceRun {
         var history = self.fleet.history.withLock { $0 }
         history.isTimed = !self.settings.isShort
         history.commitsRecords = self.servers.hasLocksInDatabase
-        history.isFair = self.store != .majority
         history.time = history.time.lowerBound...end
         history.verdicts.removeAll { $0.time > end }
         try Logs(directory: self.directory).addEvents(to: &history)

@@ -44,7 +44,7 @@ extension Judge {
     /// Each worker can have asked before the writer, and once more while the writer's request is on its way.
     private func overtakenWriters() -> [Finding] {
         self.history.calls.filter { $0.request.path == "/floor-plan" && $0.number ?? 0 > 2 * Shop.Batch.permits }.map {
-            Finding("later readers overtake a writer", [Event($0)], allowedBy: self.history.isFair ? nil : .unfairQueue)
+            Finding("later readers overtake a writer", [Event($0)])
         }
     }
 

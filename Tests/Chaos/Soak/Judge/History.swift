@@ -197,8 +197,6 @@ struct History: Sendable {
     var sales: [Double] = []
     var lostLocks: [LostLock] = []
     var alerts: [(summary: String, time: Double)] = []
-    /// Whether the store grants a lock in the order of the requests.
-    var isFair = true
 
     /// The present time.
     static var now: Double { Date.now.timeIntervalSince1970 }

@@ -7,7 +7,7 @@ enum Manual: CaseIterable, Sendable {
     case delay, ownRemoval, lostMessage, killedReader
     case crashAfterPayment, unrecordedMessage, failedMessage, keyInUse
     case jitter, cancelledLoad, loadsInOutage, emptiedTier, loadsAfterGap, errorBackoff, loadLease, mixedVersions
-    case deadHolder, recovery, skippedTime, restartedRun, pool, remainsOfLock, removedKey, lostLock, unfairQueue
+    case deadHolder, recovery, skippedTime, restartedRun, pool, remainsOfLock, removedKey, lostLock
     case repeatedRemoval, slowCalls, slowChanges, timedOutLoad
 
     private var source: (page: String, sentence: String) {
@@ -50,7 +50,6 @@ enum Manual: CaseIterable, Sendable {
         case .slowChanges: ("Operations/Production.md", "a change can take up to 60 round trips")
         case .timedOutLoad:
             ("Cache/Sharing.md", "If the loading process is cancelled or times out, another one takes over")
-        case .unfairQueue: ("Stores/RedisFailover.md", "Redlock has no fair queue")
         case .lostLock: ("Operations/Monitoring.md", "one has lost a lock in the last minute")
         }
     }

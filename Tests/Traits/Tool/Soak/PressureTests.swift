@@ -102,14 +102,12 @@ struct PressureTests {
         #expect(self.broken == ["keeps working"])
     }
 
-    @Test("Readers do not keep overtaking a writer, unless the store has no fair queue")
+    @Test("Readers do not keep overtaking a writer")
     mutating func writers() {
         self.call(ShopRequest(path: "/floor-plan"), at: 105, number: 16)
         #expect(self.broken == [])
         self.call(ShopRequest(path: "/floor-plan"), at: 110, number: 17)
         #expect(self.broken == ["keeps working"])
-        self.history.isFair = false
-        #expect(self.broken == [])
     }
 
     @Test("Waits and rates have 10 s to recover")
