@@ -5,32 +5,22 @@ import HoldfastTesting
 
 /// The history of a run: one file to which the driver and all workers append lines of JSON.
 final class Journal: Sendable {
-    private let path: String
     private let process: String
-    private let file: Int32
+    private let file: LineFile<ProcessEvent>
 
     init(in directory: String, process: String) throws {
-        (self.path, self.process) = ("\(directory)/journal", process)
-        self.file = open(self.path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0o600)
-        guard self.file >= 0 else { throw Failure("cannot write \(self.path): error \(errno)") }
+        self.process = process
+        self.file = try LineFile(path: "\(directory)/journal")
     }
 
-    deinit { close(self.file) }
-
-    /// Adds an event with one write, so that it outlasts a kill and no line of another process gets in between.
     func record(_ kind: ProcessEvent.Kind, of process: String? = nil, at time: ContinuousClock.Instant = .now) {
-        let event = ProcessEvent(kind, process: process ?? self.process, time: time)
-        // The first line end separates the event from a part of a line that a killed process has left.
-        let line = [0x0A] + ((try? JSONEncoder().encode(event)) ?? Data()) + [0x0A]
-        precondition(write(self.file, Array(line), line.count) == line.count, "the journal cannot be written")
+        self.file.append(ProcessEvent(kind, process: process ?? self.process, time: time))
     }
 
     /// Reads all events, the oldest first.
     func events() throws -> [ProcessEvent] {
-        let decoder = JSONDecoder()
-        let lines = try String(contentsOfFile: self.path, encoding: .utf8).components(separatedBy: "\n")
-        return lines.compactMap { $0.isEmpty ? nil : try? decoder.decode(ProcessEvent.self, from: Data($0.utf8)) }
-            .sorted { $0.time < $1.time }
+        var offset = 0
+        return try self.file.read(from: &offset).sorted { $0.time < $1.time }
     }
 }
 
