@@ -20,23 +20,32 @@ enum Chaos {
                 try await Worker(JSONDecoder().decode(Order.self, from: Data(arguments[1].utf8))).run()
                 return
             }
-            let table = try await self.untilInterrupted {
+            let tables = try await self.untilInterrupted {
                 guard arguments.count >= 3, arguments[0] == "soak" else {
                     return try await self.run(Settings(arguments, of: .chaos))
                 }
                 let programs = Soak.Programs(service: arguments[1], holdfast: arguments[2])
-                return try await Soak.run(Settings(Array(arguments.dropFirst(3)), of: .soak), programs: programs)
+                return [try await Soak.run(Settings(Array(arguments.dropFirst(3)), of: .soak), programs: programs)]
             }
-            print(table.markdown)
-            if let page = table.settings.page { try table.write(into: page) }
-            exit(table.hasViolations ? 1 : 0)
+            print(tables.map(\.markdown).joined(separator: "\n\n"))
+            for table in tables {
+                if let page = table.settings.page { try table.write(into: page) }
+            }
+            exit(tables.contains(where: \.hasViolations) ? 1 : 0)
         } catch {
             note("\(arguments.first == "soak" ? "soak" : "chaos"): \(error)")
             exit(2)
         }
     }
 
-    private static func run(_ settings: Settings) async throws -> Table {
+    private static func run(_ settings: Settings) async throws -> [Table] {
+        var tables: [Table] = []
+        if settings.workloads != [.progress] { tables.append(try await self.runWithRandomFaults(settings)) }
+        if settings.workloads.contains(.progress) { tables.append(try await ProgressRun.table(for: settings)) }
+        return tables
+    }
+
+    private static func runWithRandomFaults(_ settings: Settings) async throws -> Table {
         var rows: [StoreRun.Row] = []
         for store in settings.stores {
             note("\(store.rawValue): about \(settings.duration) s with seed \(settings.seed)")
@@ -52,19 +61,20 @@ enum Chaos {
     }
 
     /// Cancels the work at Ctrl-C, so that it stops its processes and removes its directories.
-    private static func untilInterrupted(_ work: @escaping @Sendable () async throws -> Table) async throws -> Table {
+    private static func untilInterrupted(_ work: @escaping @Sendable () async throws -> [Table]) async throws -> [Table]
+    {
         for number in [SIGINT, SIGTERM, SIGHUP] {
             signal(number) { _ in Chaos.isInterrupted.store(true, ordering: .relaxed) }
         }
-        return try await withThrowingTaskGroup(of: Table.self) { group in
+        return try await withThrowingTaskGroup(of: [Table].self) { group in
             group.addTask { try await work() }
             group.addTask {
                 while !self.isInterrupted.load(ordering: .relaxed) { try await Task.sleep(for: .milliseconds(100)) }
                 throw Failure("interrupted")
             }
             defer { group.cancelAll() }
-            guard let table = try await group.next() else { throw CancellationError() }
-            return table
+            guard let tables = try await group.next() else { throw CancellationError() }
+            return tables
         }
     }
 }

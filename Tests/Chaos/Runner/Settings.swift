@@ -21,6 +21,8 @@ struct Settings: Sendable {
     private(set) var stores: [StoreKind]
     /// `WORK`.
     private(set) var workloads = Workload.allCases
+    /// `FAULT`, which leaves out all workloads but `progress`.
+    private(set) var faults = MinorityFault.allCases
     /// `DAYS`.
     private(set) var days = Soak.Days.allCases
     /// `PRESSURE`, which leaves out the other days.
@@ -53,16 +55,20 @@ struct Settings: Sendable {
                 self.pressures = try Self.choice(value, among: self.pressures, for: name)
                 if !value.isEmpty { self.days.removeAll { $0 == .faults } }
             case "WORK" where goal == .chaos: self.workloads = try Self.choice(value, among: self.workloads, for: name)
+            case "FAULT" where goal == .chaos:
+                self.faults = try Self.choice(value, among: self.faults, for: name)
+                if !value.isEmpty { self.workloads.removeAll { $0 != .progress } }
             case "PAGE": self.page = value.isEmpty ? nil : value
             case "FROM" where goal == .soak: self.previous = value.isEmpty ? nil : value
             case "SHORT" where goal == .soak: self.isShort = value == "yes"
             default:
                 throw Failure(
-                    "the arguments are SEED=, DURATION=, ONLY=, PAGE=, WORK= (chaos), DAYS=, PRESSURE=, FROM= and SHORT= (soak)"
+                    "the arguments are SEED=, DURATION=, ONLY=, PAGE=, WORK= and FAULT= (chaos), "
+                        + "DAYS=, PRESSURE=, FROM= and SHORT= (soak)"
                 )
             }
         }
-        if goal == .chaos, Self.ownStore != nil { self.stores = [.own] }
+        if goal == .chaos { try self.chooseWork() }
         if goal == .soak { try self.chooseDays() }
         if goal == .soak, !namesStores, self.page == nil {
             self.stores = self.previous == nil ? [allStores[Int(self.seed % 3)]] : [.postgres, .redis]
@@ -72,7 +78,19 @@ struct Settings: Sendable {
         }
         let isWhole = self.stores == allStores && self.workloads == Workload.allCases && self.days == Soak.Days.allCases
         guard self.page == nil || isWhole else {
-            throw Failure("WRITE=yes needs the whole table; leave out STORE, ONLY, WORK, DAYS, PRESSURE and FROM")
+            throw Failure(
+                "WRITE=yes needs the whole table; leave out STORE, ONLY, WORK, FAULT, DAYS, PRESSURE and FROM"
+            )
+        }
+    }
+
+    private mutating func chooseWork() throws {
+        if Self.ownStore != nil {
+            self.stores = [.own]
+            self.workloads.removeAll { $0 == .progress }
+        }
+        guard !self.workloads.isEmpty else {
+            throw Failure("FAULT needs the workload progress, which does not run on STORE")
         }
     }
 
@@ -88,6 +106,7 @@ struct Settings: Sendable {
         let words: [String?] = [
             "make \(self.goal)", store == .own ? "STORE=URL" : Self.argument("ONLY", choosing: stores),
             "SEED=\(self.seed)", "DURATION=\(self.duration)", Self.argument("WORK", choosing: self.workloads),
+            Self.argument("FAULT", choosing: self.faults),
             self.previous.map { "FROM=\($0)" } ?? Self.argument("PRESSURE", choosing: self.pressures)
                 ?? Self.argument("DAYS", choosing: days.map { [$0] } ?? self.days),
         ]

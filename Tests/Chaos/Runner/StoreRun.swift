@@ -59,7 +59,13 @@ final class StoreRun {
         _ = try await deployment.settle()
         var generator = SeededGenerator(seed: self.settings.seed ^ FNV1a.hash(self.kind.rawValue.utf8))
         let lastFault = self.start + .seconds(self.settings.duration) - Self.quiet - Self.reserve
-        let order = self.order(changingUntil: lastFault, using: &generator)
+        let order = Order(
+            workloads: self.settings.workloads.filter { $0 != .progress },
+            prefix: self.kind == .own ? "holdfast-chaos-\(UUID().uuidString.lowercased())/" : Order.usualPrefix,
+            directory: self.directory,
+            changingUntil: lastFault,
+            using: &generator
+        )
         // A wrong URL or password ends the run here.
         _ = try await self.heldLocks(of: order, on: deployment)
 
@@ -108,22 +114,6 @@ final class StoreRun {
             }
         }
         return row
-    }
-
-    private func order(changingUntil end: ContinuousClock.Instant, using generator: inout SeededGenerator) -> Order {
-        let plan = CacheWorkload.Plan(
-            CacheWorkload.Writing.allCases.randomElement(using: &generator) ?? .aside,
-            expires: false,
-            revalidationInterval: .seconds(60),
-            pause: .milliseconds(250),
-            times: (lastChange: end - .now, end: .seconds(86_400))
-        )
-        return Order(
-            seed: generator.next(),
-            prefix: self.kind == .own ? "holdfast-chaos-\(UUID().uuidString.lowercased())/" : Order.usualPrefix,
-            workloads: self.settings.workloads,
-            shared: WorkerOrder(plan, directory: self.directory)
-        )
     }
 
     /// Lets the workers work, and records the times of the schedule since a date, and which they must not skip.

@@ -8,6 +8,8 @@ struct Table: Sendable {
     let rows: [[String]]
     let hasViolations: Bool
     let settings: Settings
+    /// What the marker in the page calls the table, if not the goal of `make`.
+    var subject: String?
 
     var markdown: String {
         let lines = ([self.titles] + self.rows).map { "| \($0.joined(separator: " | ")) |" }
@@ -19,7 +21,7 @@ struct Table: Sendable {
     /// Replaces the table in a page of the documentation.
     func write(into page: String) throws {
         var text = try String(contentsOfFile: page, encoding: .utf8)
-        let marker = "<!-- table of make \(self.settings.goal): "
+        let marker = "<!-- table of \(self.subject ?? "make \(self.settings.goal)"): "
         guard let begin = text.firstRange(of: marker + "begin -->\n"),
             let end = text[begin.upperBound...].firstRange(of: marker + "end -->")
         else { throw Failure("\(page) has no place for the table") }

@@ -28,6 +28,8 @@ enum Workload: String, Sendable, Codable, CaseIterable {
     case control
     /// A schedule and `once` whose transactions of PostgreSQL have their records.
     case commit
+    /// The calls of a ``ProgressRun``, which has workers of its own.
+    case progress
 
     /// The tasks in each worker; several also wait for each other within the process.
     var tasks: Int {
@@ -68,6 +70,27 @@ struct Order: Sendable, Codable {
     /// The directory, the clock and the plan for the cache; the cache is used only if it has a tier.
     var shared: WorkerOrder
 
+    /// Creates the order of a run in which the rows behind the cache change until a time.
+    init(
+        workloads: [Workload],
+        prefix: String,
+        directory: String,
+        changingUntil end: ContinuousClock.Instant,
+        using generator: inout SeededGenerator
+    ) {
+        let plan = CacheWorkload.Plan(
+            CacheWorkload.Writing.allCases.randomElement(using: &generator) ?? .aside,
+            expires: false,
+            revalidationInterval: .seconds(60),
+            pause: .milliseconds(250),
+            times: (lastChange: end - .now, end: .seconds(86_400))
+        )
+        self.seed = generator.next()
+        self.prefix = prefix
+        self.workloads = workloads
+        self.shared = WorkerOrder(plan, directory: directory)
+    }
+
     /// The file with which the driver tells the workers to end.
     var stopFile: String { "\(self.shared.directory)/stop" }
 
@@ -103,8 +126,13 @@ final class Worker: Sendable {
     /// Works until the driver says stop, and then until each workload has succeeded once more.
     func run() async throws {
         var configuration = LockServiceConfiguration()
-        configuration.lease = Self.lease
         let store = try StoreKind.connect(to: self.order.url)
+        if self.order.workloads != [.progress] {
+            configuration.lease = Self.lease
+        } else if store.capabilities.sessionLease == nil {
+            // Such a lease needs renewals within a run. A session keeps its default, which must outlast an election.
+            configuration.lease = JobWork.lease
+        }
         let observer = ReasonObserver(journal: self.journal)
         try await withLockService(store: store, configuration: configuration, observer: observer) { locks in
             await withDiscardingTaskGroup { group in
@@ -164,6 +192,15 @@ final class Worker: Sendable {
             async let _: Void = commits.runSchedule()
             await self.repeating(commits.consume)
         case .cache: await self.untilStop { await self.useCache(locks) }
+        case .progress: await self.untilStop { await self.serveCalls(locks) }
+        }
+    }
+
+    private func serveCalls(_ locks: LockService) async {
+        do {
+            try await CallServer(self.order, locks: locks).run()
+        } catch {
+            self.examine(error, of: self.order.resource(.progress))
         }
     }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Foundation
 import HoldfastSystem
 import HoldfastTesting
 
@@ -9,21 +10,40 @@ extension ZooKeeperServer: Server {
     fileprivate var nodeCount: Int {
         get throws { try self.command("srvr").firstMatch(of: /Node count: (\d+)/).flatMap { Int($0.1) } ?? .max }
     }
+
+    /// Gives a stopped server the timing of ZooKeeper's sample configuration, and the default limits of sessions.
+    fileprivate func configureUsualTiming() throws {
+        let path = "\(self.directory)/zoo.cfg"
+        let others = try String(contentsOfFile: path, encoding: .utf8).split(separator: "\n").filter {
+            $0.prefixMatch(of: /tickTime|initLimit|syncLimit|m(in|ax)SessionTimeout/) == nil
+        }
+        let lines = others + ["tickTime=2000", "initLimit=10", "syncLimit=5", ""]
+        try lines.joined(separator: "\n").write(toFile: path, atomically: false, encoding: .utf8)
+    }
 }
 
-/// An ensemble of three servers, each of which is read-only without a majority.
+/// An ensemble of three servers.
 struct ZooKeeperDeployment: Deployment {
     let title = "ZooKeeper ensemble of 3"
-    private let ensemble: ZooKeeperEnsemble
+    let ensemble: ZooKeeperEnsemble
+    private let hasUsualTiming: Bool
     private let nodesAtStart: Int
 
-    init() async throws {
+    /// Starts the servers.
+    ///
+    /// With the usual timing, the URL has no settings. Otherwise ticks and sessions are short, and a server without a
+    /// majority is read-only.
+    init(hasUsualTiming: Bool = false) async throws {
+        self.hasUsualTiming = hasUsualTiming
         // By default, servers remove empty containers once a minute, and keep those that never had a child.
         let options = ["checkIntervalMs=1000", "maxNeverUsedIntervalMs=2000"].map { "-Dznode.container.\($0)" }
         setenv("JAVA_TOOL_OPTIONS", options.joined(separator: " "), 1)
-        self.ensemble = try await ZooKeeperEnsemble(.plain, readsAlone: true)
+        self.ensemble = try await ZooKeeperEnsemble(.plain, readsAlone: !hasUsualTiming)
         try await self.ensemble.servers[0].execute("create /locks")
         self.nodesAtStart = try self.ensemble.servers[0].nodeCount
+        guard hasUsualTiming else { return }
+        let servers = self.ensemble.servers
+        try await servers.down { for server in servers { try server.configureUsualTiming() } }
     }
 
     var ports: [UInt16] { self.ensemble.servers.map(\.port) }
@@ -54,7 +74,9 @@ struct ZooKeeperDeployment: Deployment {
             }
     }
 
-    func url(through ports: [UInt16]) -> String? { "zookeeper://\(self.hosts(ports))/locks?session=3s&tick=200ms" }
+    func url(through ports: [UInt16]) -> String? {
+        "zookeeper://\(self.hosts(ports))/locks" + (self.hasUsualTiming ? "" : "?session=3s&tick=200ms")
+    }
 
     func settle() async throws -> Set<UInt16> {
         try await self.require("a leader has two followers") {
