@@ -60,6 +60,9 @@ public final class ZooKeeperLockStore: LockStore {
     let deletions: DeletionQueue
     let createdParents = Mutex(CreatedParents())
     let owners = OwnerCache()
+    /// What waiting requests read: the queue of their lock, and the nodes of its holders.
+    let queueReads = SharedReads<Attempt> { .children(of: $0) }
+    let holderReads = SharedReads<CallContext.ReplyHandler> { .read(path: $0) }
     /// When expired records of schedules were last deleted.
     let lastJobSweep = Mutex<Instant?>(nil)
     private let listener: Mutex<Int?> = Mutex(nil)

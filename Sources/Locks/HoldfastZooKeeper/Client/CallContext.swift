@@ -5,6 +5,8 @@ import Synchronization
 
 /// A connection for the calls of one operation, which share a deadline.
 struct CallContext: Sendable {
+    typealias ReplyHandler = @Sendable (CallReply) -> Void
+
     let connection: Session.Connection
     @Moment private(set) var deadline: ContinuousClock.Instant
 
@@ -43,6 +45,20 @@ struct CallContext: Sendable {
             }
         }
         return replies
+    }
+
+    /// Returns the data of some nodes that other callers may want at the same time.
+    @concurrent
+    func replies(toReadsOf paths: [String], sharing reads: SharedReads<ReplyHandler>) async -> [CallReply] {
+        guard !paths.isEmpty else { return [] }
+        return await withCheckedContinuation { continuation in
+            let collection = ReplyCollection(count: paths.count) { continuation.resume(returning: $0) }
+            for (index, path) in paths.enumerated() {
+                reads.read(path, for: [{ collection.put($0, at: index) }], in: self) { handlers, reply, _ in
+                    for handler in handlers { handler(reply) }
+                }
+            }
+        }
     }
 }
 

@@ -10,6 +10,7 @@ extension ZooKeeperLockStore {
     struct ReadNode: Sendable {
         let index: Int
         let reply: CallReply
+        var isOwn = false
     }
 
     // MARK: - Blockers
@@ -41,7 +42,8 @@ extension ZooKeeperLockStore {
     /// Returns the descriptions of holders with the given names.
     func describe(_ names: [LockName], below parent: String, in context: CallContext) async -> [Holder] {
         let named = names.prefix(Limits.maximumBlockers)
-        let replies = await context.replies(to: named.map { .read(path: LockPath.child($0.text, of: parent)) })
+        let paths = named.map { LockPath.child($0.text, of: parent) }
+        let replies = await context.replies(toReadsOf: paths, sharing: self.holderReads)
         return zip(named, replies).filter { $0.1.code == .ok }.map { self.holder($0.0, node: $0.1, mode: $0.0.mode) }
     }
 
@@ -56,25 +58,26 @@ extension ZooKeeperLockStore {
                 if let entry = machine.entry(of: view.contenders[index]), entry.hold?.successor == nil,
                     let node = entry.node
                 {
-                    known.append(ReadNode(index: index, reply: node.reply))
+                    known.append(ReadNode(index: index, reply: node.reply, isOwn: true))
                 } else {
                     unknown.append(index)
                 }
             }
         }
-        guard !unknown.isEmpty else { return known }
-        let replies = await context.replies(
-            to: unknown.map { .read(path: LockPath.child(view.contenders[$0].text, of: parent)) }
-        )
+        let paths = unknown.map { LockPath.child(view.contenders[$0].text, of: parent) }
+        let replies = await context.replies(toReadsOf: paths, sharing: self.holderReads)
         return known + zip(unknown, replies).map { ReadNode(index: $0, reply: $1) }
     }
 
     private func holders(in view: QueueView, nodes: [ReadNode], besides name: String = "") -> [Holder] {
         let replies = Dictionary(nodes.map { ($0.index, $0.reply) }) { first, _ in first }
+        let own = Set(nodes.filter(\.isOwn).map(\.index))
         let holders = view.holders(created: Self.ages(of: nodes, in: view))
         return holders.compactMap { index in
             guard view.contenders[index].text != name, let reply = replies[index], reply.code == .ok else { return nil }
-            return self.holder(view.contenders[index], node: reply, mode: view.mode(of: index, among: holders))
+            let holder = self.holder(view.contenders[index], node: reply, mode: view.mode(of: index, among: holders))
+            // A node of this store was not read, and its lock can have been released since.
+            return holder.owner == nil && own.contains(index) ? nil : holder
         }
     }
 
@@ -282,9 +285,16 @@ extension ZooKeeperLockStore {
 }
 
 extension QueueMachine.Node {
-    /// The reply that a read of the node would get.
+    /// The reply that a read of the node would get, without its data. The store itself knows the age of its grants.
     fileprivate var reply: CallReply {
-        let stat = NodeStat(created: self.created, modified: 0, createdAt: 0, session: 0, version: 0, children: 0)
+        let stat = NodeStat(
+            created: self.created,
+            modified: 0,
+            createdAt: WallClock.milliseconds,
+            session: 0,
+            version: 0,
+            children: 0
+        )
         return CallReply(code: .ok, stat: stat)
     }
 }

@@ -75,7 +75,8 @@ extension ZooKeeperLockStore {
         switch effect {
         case .create(let attempt): self.create(attempt, in: context)
         case .list(let parent, let attempts):
-            self.send(.children(of: parent), in: context) { self.handle(.listed(attempts, $0), in: context) }
+            guard let context else { return self.handle(.listed(attempts, CallReply(code: .notConnected)), in: nil) }
+            self.queueReads.read(parent, for: attempts, in: context) { self.handle(.listed($0, $1), in: $2) }
         case .watch(let node, let attempt): self.watch(node, for: attempt, in: context)
         case .unwatch(let watch): CallbackTable.shared.removeWatch(watch)
         case .delete(let path, let epoch, let asker): self.delete(path, epoch: epoch, asker: asker, in: context)
