@@ -33,8 +33,14 @@ class Mutant:
     file: str
     old: str
     new: str
-    # The workloads to run; all if empty.
-    work: str = ""
+    # The workloads to run under random faults, or else the fault of a run that judges progress.
+    work: str = "random"
+    fault: str = ""
+
+    @property
+    def setup(self):
+        """The store, and the argument of `make chaos` that says what to run on it."""
+        return self.store, f"FAULT={self.fault}" if self.fault else f"WORK={self.work}"
 
     def applied(self):
         text = (ROOT / "Sources" / self.file).read_text(encoding="utf-8")
@@ -132,6 +138,25 @@ MUTANTS = [
         "commit", "the record of a success is written after the transaction", "postgres", "Locks/Holdfast/Lease/Lease+Fence.swift",
         "self.fence(committing: commit,", "self.fence(committing: commit.isSent ? commit : nil,", work="commit",
     ),
+    Mutant(
+        "silence", "a session stays with a silent server", "zookeeper", "Locks/HoldfastZooKeeper/Client/Session.swift",
+        "self.leaveSilentServer(of: handle)", "", fault="pause",
+    ),
+    Mutant(
+        "starvation", "readers pass a waiting writer", "majority", "Locks/HoldfastRedis/Scripts/acquire.lua",
+        "waiter.mode > mode or not position and mode ~= 's'", "not position and mode ~= 's'", fault="none",
+    ),
+    Mutant(
+        "holding", "an upgrade does not name the locks of its owner", "zookeeper",
+        "Locks/HoldfastZooKeeper/Store/ZooKeeperLockStore+Convert.swift",
+        "holding: replacement.holding", "holding: attempt.request.holding", fault="none",
+    ),
+    Mutant(
+        "outage", "a request that is sent late forgets that its lock is busy", "zookeeper",
+        "Locks/Holdfast/Engine/StoreWait.swift",
+        "guard error.code == .storeUnavailable else { throw error }", "guard self.path == .waited else { throw error }",
+        fault="slow",
+    ),
 ]  # fmt: skip
 
 
@@ -174,11 +199,11 @@ def mutated(mutant):
     return folder
 
 
-def run(folder, store, work):
+def run(folder, store, choice):
     """Runs a program on a store, and returns the rules that it found broken and its seconds."""
     start = time.monotonic()
     result = subprocess.run(
-        ["./HoldfastChaos", f"ONLY={store}", f"WORK={work}", "SEED=1", "DURATION=60"],
+        ["./HoldfastChaos", f"ONLY={store}", choice, "SEED=1", "DURATION=60"],
         cwd=folder,
         env=os.environ | {"HOLDFAST_CHAOS_STORE": ""},
         capture_output=True,
@@ -198,9 +223,9 @@ def hunt(mutants):
     pool = ThreadPoolExecutor(max_workers=2)
     try:
         folder = compiled("original")
-        setups = dict.fromkeys((each.store, each.work) for each in mutants)
+        setups = dict.fromkeys(each.setup for each in mutants)
         controls = {setup: pool.submit(run, folder, *setup) for setup in setups}
-        runs = [pool.submit(run, mutated(mutant), mutant.store, mutant.work) for mutant in mutants]
+        runs = [pool.submit(run, mutated(mutant), *mutant.setup) for mutant in mutants]
         return {setup: control.result() for setup, control in controls.items()}, [each.result() for each in runs]
     finally:
         pool.shutdown(cancel_futures=True)
@@ -230,7 +255,7 @@ def main(arguments):
     controls, results = hunt(chosen)
     lines = ["| mutant | bug | store | caught by | run |", "|---|---|---|---|---|"]
     for mutant, (rules, seconds) in zip(chosen, results, strict=True):
-        without, _ = controls[mutant.store, mutant.work]
+        without, _ = controls[mutant.setup]
         verdict = "**violations without the mutant too**" if without else rules or "**not caught**"
         lines.append(f"| `{mutant.name}` | {mutant.bug} | {mutant.store} | {verdict} | {seconds:.0f} s |")
     print("\n".join(lines))

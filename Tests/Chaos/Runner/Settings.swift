@@ -54,6 +54,7 @@ struct Settings: Sendable {
             case "PRESSURE" where goal == .soak:
                 self.pressures = try Self.choice(value, among: self.pressures, for: name)
                 if !value.isEmpty { self.days.removeAll { $0 == .faults } }
+            case "WORK" where goal == .chaos && value == "random": self.workloads.removeAll { $0 == .progress }
             case "WORK" where goal == .chaos: self.workloads = try Self.choice(value, among: self.workloads, for: name)
             case "FAULT" where goal == .chaos:
                 self.faults = try Self.choice(value, among: self.faults, for: name)

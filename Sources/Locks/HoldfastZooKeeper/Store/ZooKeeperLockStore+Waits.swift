@@ -15,9 +15,9 @@ extension ZooKeeperLockStore {
 
     /// Returns the status of the resources that an owner's requests depend on; see ``LockStore/waits(of:for:)``.
     ///
-    /// The first call for a request creates a node. Each step of the chain takes two reads. The result is not a
-    /// snapshot of one moment, so the caller reads twice before it reports a deadlock. It contains only waits for which
-    /// this function was called, by stores with the same root.
+    /// The first call for a request creates a node. The given resource takes two round trips, and each further step of
+    /// the chain three. The result is not a snapshot of one moment, so the caller reads twice before it reports a
+    /// deadlock. Beyond the given wait, it contains only those that stores with the same root have recorded.
     ///
     /// - Parameters:
     ///   - owner: The owner.
@@ -26,40 +26,61 @@ extension ZooKeeperLockStore {
     /// - Throws: ``LockError``.
     public func waits(of owner: OwnerID, for resource: Resource) async throws -> [ResourceStatus] {
         let context = try await self.connect()
-        try await self.register(owner, waitingFor: resource, in: context)
-        let list = await context.reply(to: .children(of: self.waitsNode))
-        guard list.code == .ok || list.code == .noNode else {
-            throw list.code.error(to: "list \(self.waitsNode)", at: self.address)
-        }
-        var nodes: [Substring: [String]] = [:]
-        for child in list.children {
-            if let dash = child.lastIndex(of: "-") { nodes[child[..<dash], default: []].append(child) }
-        }
         let now = WallClock.milliseconds
+        async let first = self.status(of: resource, awaitedBy: owner, at: now, in: context)
+        try await self.register(owner, waitingFor: resource, in: context)
+        var registrations = try await self.registrations(in: context)
+        registrations[owner.id]?.removeAll { $0 == Self.registration(of: owner, for: resource) }
+
         var found: [ResourceStatus] = []
-        var owners: Set<OwnerID> = [owner]
         var resources: Set<Resource> = []
+        var owners: Set<OwnerID> = [owner]
         var next = [owner]
+        func add(_ status: ResourceStatus?) {
+            guard let status else { return }
+            found.append(status)
+            resources.insert(status.resource)
+            let inTheWay = status.holders.compactMap(\.owner) + status.waiters.compactMap(\.owner)
+            next += inTheWay.filter { owners.insert($0).inserted }
+        }
+        add(try await first)
         while let owner = next.popLast() {
-            let children = nodes[Substring(owner.id)] ?? []
-            let replies = await context.replies(to: children.map { .read(path: "\(self.waitsNode)/\($0)") })
+            let names = registrations[owner.id] ?? []
+            let replies = await context.replies(to: names.map { .read(path: "\(self.waitsNode)/\($0)") })
             for reply in replies where reply.code == .ok {
                 guard let text = String(validating: reply.data, as: UTF8.self), let resource = try? Resource(text),
                     !resources.contains(resource)
                 else { continue }
                 guard found.count < Limits.maximumWaitGraph else { return Self.withoutDebts(found) }
-                let parent = self.path(of: resource)
-                guard let queue = try await self.read(.all, ofQueueAt: parent, in: context) else { continue }
-                let status = self.describe(queue, of: resource, at: now)
-                // The wait can have ended before its node is deleted.
-                guard status.waiters.contains(where: { $0.owner == owner }) else { continue }
-                resources.insert(resource)
-                found.append(status)
-                let inTheWay = status.holders.compactMap(\.owner) + status.waiters.compactMap(\.owner)
-                next += inTheWay.filter { owners.insert($0).inserted }
+                add(try await self.status(of: resource, awaitedBy: owner, at: now, in: context))
             }
         }
         return Self.withoutDebts(found)
+    }
+
+    /// Returns the names of the nodes in the record, by the ids of their owners.
+    private func registrations(in context: CallContext) async throws -> [String: [String]] {
+        let list = await context.reply(to: .children(of: self.waitsNode))
+        guard list.code == .ok || list.code == .noNode else {
+            throw list.code.error(to: "list \(self.waitsNode)", at: self.address)
+        }
+        return Dictionary(grouping: list.children) { String($0[..<($0.lastIndex(of: "-") ?? $0.startIndex)]) }
+    }
+
+    private static func registration(of owner: OwnerID, for resource: Resource) -> String {
+        "\(owner.id)-\(Hex.text(of: FNV1a.hash(resource.name.utf8)))"
+    }
+
+    /// Returns the status of a resource; `nil` if the wait of the owner has ended, whose node can still exist.
+    private func status(
+        of resource: Resource,
+        awaitedBy owner: OwnerID,
+        at moment: Int64,
+        in context: CallContext
+    ) async throws -> ResourceStatus? {
+        guard let queue = try await self.read(.all, ofQueueAt: self.path(of: resource), in: context) else { return nil }
+        let status = self.describe(queue, of: resource, at: moment)
+        return status.waiters.contains { $0.owner == owner } ? status : nil
     }
 
     /// Records a wait with one round trip; see ``LockStore/recordWait(of:for:)``.
@@ -85,8 +106,7 @@ extension ZooKeeperLockStore {
 
     /// Records that an owner waits for a resource, if a request of this store does.
     private func register(_ owner: OwnerID, waitingFor resource: Resource, in context: CallContext) async throws {
-        let name = "\(owner.id)-\(Hex.text(of: FNV1a.hash(resource.name.utf8)))"
-        let path = "\(self.waitsNode)/\(name)"
+        let path = "\(self.waitsNode)/\(Self.registration(of: owner, for: resource))"
         let connection = context.connection
         let isNew = self.machine.withLock { machine in
             machine.register(path, owner: owner, resource: resource, epoch: connection.epoch)
