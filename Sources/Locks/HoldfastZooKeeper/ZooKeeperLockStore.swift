@@ -63,6 +63,8 @@ public final class ZooKeeperLockStore: LockStore {
     /// What waiting requests read: the queue of their lock, and the nodes of its holders.
     let queueReads = SharedReads<Attempt> { .children(of: $0) }
     let holderReads = SharedReads<CallContext.ReplyHandler> { .read(path: $0) }
+    /// How many lists of each lock are on their way together with new nodes.
+    let ownLists = Mutex<[String: Int]>([:])
     /// When expired records of schedules were last deleted.
     let lastJobSweep = Mutex<Instant?>(nil)
     private let listener: Mutex<Int?> = Mutex(nil)

@@ -33,8 +33,8 @@ struct QueueMachine: Sendable {
         case withdraw(RequestID, asker: Asker<RemovalResult>)
         /// A request that does not wait leaves the queue; it can be sent again.
         case leave(RequestID)
-        /// The replies to ``Effect/create(_:)``.
-        case created(Attempt, node: CallReply, list: CallReply)
+        /// The replies to ``Effect/create(_:)``; without a list, the queue has yet to be listed.
+        case created(Attempt, node: CallReply, list: CallReply?)
         /// The reply to ``Effect/list(parent:for:)``.
         case listed([Attempt], CallReply)
         /// The reply to ``Effect/watch(node:for:)``, or to another read of a node, which then has no watch.
@@ -200,7 +200,7 @@ struct QueueMachine: Sendable {
         self.effects.append(.create(attempt))
     }
 
-    private mutating func created(_ attempt: Attempt, node: CallReply, list: CallReply, at now: Instant) {
+    private mutating func created(_ attempt: Attempt, node: CallReply, list: CallReply?, at now: Instant) {
         let id = attempt.request.id
         let isWanted = self.entries[id]?.attempt === attempt
         switch node.code {
@@ -214,6 +214,7 @@ struct QueueMachine: Sendable {
             self.owners[created.name.text] = id
             self.entries[id]?.node = created
             self.entries[id]?.phase = .waiting
+            guard let list else { return self.list(CollectionOfOne(id), below: attempt.parent) }
             self.entries[id]?.calls = 1
             self.listed(list, for: [attempt], at: now)
         case .noNode: if isWanted { self.remove(id, answer: .noParent) }

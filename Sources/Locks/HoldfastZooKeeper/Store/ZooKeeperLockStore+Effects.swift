@@ -143,8 +143,35 @@ extension ZooKeeperLockStore {
             data: data.bytes(with: self.owners),
             parent: attempt.parent
         )
+        guard self.beginListing(node.parent) else {
+            return context.send(.create(path: node.path, data: node.data, kind: .ephemeralSequential)) { created in
+                self.handle(.created(attempt, node: created, list: nil), in: context)
+            }
+        }
         context.connection.handle.createAndList(node, by: context.deadline) { created, list in
+            self.endListing(node.parent)
             self.handle(.created(attempt, node: created, list: list), in: context)
+        }
+    }
+
+    /// How many new nodes of one lock can be on their way with a list of their own, which saves a round trip.
+    ///
+    /// Further ones share their lists, because the work for a burst of requests would grow with its square.
+    private static var mostOwnLists: Int { 8 }
+
+    /// - Returns: Whether a new node gets a list of its own.
+    private func beginListing(_ parent: String) -> Bool {
+        self.ownLists.withLock { counts in
+            guard counts[parent, default: 0] < Self.mostOwnLists else { return false }
+            counts[parent, default: 0] += 1
+            return true
+        }
+    }
+
+    private func endListing(_ parent: String) {
+        self.ownLists.withLock { counts in
+            let rest = counts[parent, default: 1] - 1
+            counts[parent] = rest > 0 ? rest : nil
         }
     }
 

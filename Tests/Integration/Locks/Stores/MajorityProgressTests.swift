@@ -119,9 +119,10 @@ final class MajorityProgressTests: Sendable {
     }
 
     @Test func `a lock that two servers have granted outlasts the loss of one of them`() async throws {
-        let holder = self.request(mode: .exclusive)
+        let holder = Make.request("a", lease: Self.lease, contention: .fail)
         try self.servers[1].execute("SET", "a", "the attempt of a rival", "PX", "3600000")
-        try #require(try await self.send(holder).token != nil)
+        try #require(try await self.store.acquire(holder).token != nil)
+        try await eventually { try self.servers[1].execute("EXISTS", "hf:{a}:h") == "1" }
         self.servers[2].kill()
         try self.servers[1].execute("DEL", "a")
         try await eventually("the lock is not renewed", within: .seconds(60)) {
