@@ -232,5 +232,7 @@ return for_each_lock(function(key, record_key, third_key, ...)
   -- A request without a channel gets no messages.
   if channel == '' then wait = math.min(wait, 100) end
   if lock.delayed_until > lock.ms then wait = math.max(wait, lock.delayed_until - lock.ms) end
+  -- Readers that the request could join are not in its way. Each server of a majority would list a hundred of them.
+  if earlier and is_vote then return { verdict, position, wait } end
   return lock.append_holders({ verdict, position, wait }, value, MAXIMUM_BLOCKERS)
 end)

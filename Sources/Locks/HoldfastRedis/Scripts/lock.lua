@@ -448,7 +448,11 @@ local function open_lock(keys, minimum_token)
       if not waiter or (waiter.limit ~= '0' and waiter.limit + 0 <= lock.ms) then
         lock.dequeue(id)
       elseif not lock.fits(waiter.mode) then
-        break
+        -- Readers can hold for long, and a dead request must not keep further readers out meanwhile.
+        local is_in_the_way = lock.family == 's' and lock.caller and lock.caller ~= id and waiter.channel ~= ''
+        if not is_in_the_way or lock.publish(waiter.channel, 'p') ~= 0 then break end
+        lock.dequeue(id)
+        has_changed = true
       elseif lock.is_migrating and lock.family == '' and waiter.mode ~= 'x' then
         -- The first of several holders needs keys that cannot be created here. The lock moves without its queue, and
         -- the waiting requests ask again. The first hundred are notified, and the others ask at their next regular

@@ -72,6 +72,23 @@ final class MajorityProgressTests: Sendable {
         #expect(try await self.store.acquire(reader).token != nil)
     }
 
+    @Test(arguments: [1, 3])
+    func `a waiting writer whose process has gone keeps no reader out`(count: Int) async throws {
+        let url = "redis://" + self.servers.prefix(count).map { "127.0.0.1:\($0.port)" }.joined(separator: ",")
+        func open() throws -> any LockStore {
+            count == 1
+                ? try RedisLockStore(url: url + "?timeout=60s")
+                : try RedisQuorumLockStore(url: url + "?guard=off&timeout=60s")
+        }
+        let readers = try open()
+        try #require(try await readers.acquire(self.request(mode: .shared)).token != nil)
+        try #require(try await open().acquire(self.request(mode: .exclusive)).queued != nil)
+        let reader = self.request(mode: .shared)
+        try await eventually("the reader stays out", within: .seconds(60)) {
+            try await readers.acquire(reader).token != nil
+        }
+    }
+
     @Test func `a cycle through a reader that waits behind a writer is seen`() async throws {
         let (reading, other) = (self.request(mode: .shared), self.request("b", mode: .exclusive))
         let forward = self.request("b", mode: .exclusive, holding: [reading])
