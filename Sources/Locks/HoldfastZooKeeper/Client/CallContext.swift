@@ -17,10 +17,16 @@ struct CallContext: Sendable {
 
     /// Sends a call and returns the reply.
     ///
-    /// The function is `@concurrent`, so that its continuation does not run on the caller's actor.
+    /// A read that the loss of the connection has ended is sent again until the deadline, because the session goes on
+    /// with the next server. The function is `@concurrent`, so that it does not resume on the caller's actor.
     @concurrent
     func reply(to call: ServerCall) async -> CallReply {
-        await withCheckedContinuation { continuation in self.send(call) { continuation.resume(returning: $0) } }
+        while true {
+            let reply = await withCheckedContinuation { continuation in
+                self.send(call) { continuation.resume(returning: $0) }
+            }
+            guard reply.code == .connectionLoss, call.isRepeatable, .now < self.deadline else { return reply }
+        }
     }
 
     /// Sends calls in order without waiting, and passes all replies together to a function on a thread of the library.

@@ -55,6 +55,15 @@ enum ServerCall: Sendable {
 
     /// Whether the call starts a new request, which can be refused before anything is sent.
     var isNew: Bool { if case .create = self { true } else { false } }
+
+    /// Whether the call changes nothing and sets no watch, so that it can be sent again.
+    var isRepeatable: Bool {
+        switch self {
+        case .children, .read(_, watch: nil), .sync: true
+        case .current(let call): call.isRepeatable
+        case .create, .read, .write, .delete, .replace, .guarded: false
+        }
+    }
 }
 
 /// A new node in the queue of a lock.

@@ -285,7 +285,7 @@ extension ZooKeeperLockStore {
 }
 
 extension QueueMachine.Node {
-    /// The reply that a read of the node would get, without its data. The store itself knows the age of its grants.
+    /// The reply that a read of the node would get, without its data and its age.
     fileprivate var reply: CallReply {
         let stat = NodeStat(
             created: self.created,

@@ -53,6 +53,15 @@ extension ZooKeeperLockStore: DiagnosableStore {
 
     private func sessionTimeout(in context: CallContext) -> Finding {
         let negotiated = context.connection.handle.session.map { Duration.milliseconds(Int64($0.timeout)) } ?? .zero
+        if negotiated < self.configuration.sessionTimeout, self.configuration.tick == nil {
+            return Finding(
+                name: "session timeout",
+                value: negotiated.brief,
+                severity: .warning,
+                advice: "the servers grant less than \(self.configuration.sessionTimeout.brief), so holders may lose "
+                    + "their locks when the leader is silent; add the servers' tickTime to the URL, as in ?tick=500ms"
+            )
+        }
         let isLonger = negotiated > self.configuration.sessionTimeout
         return Finding(
             name: "session timeout",

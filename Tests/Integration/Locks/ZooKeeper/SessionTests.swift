@@ -89,17 +89,17 @@ struct SessionTests {
         let root = try await SharedRoot()
         let proxies = try (0..<count).map { _ in try FaultProxy(to: root.server.port, isFramed: false) }
         let hosts = proxies.map { "127.0.0.1:\($0.port)" }.joined(separator: ",")
-        let store = try ZooKeeperLockStore(url: "zookeeper://\(hosts)\(root.path)?sharing=no&session=60s&tick=200ms")
+        let store = try ZooKeeperLockStore(
+            url: "zookeeper://\(hosts)\(root.path)?sharing=no&session=60s&tick=200ms&timeout=35s"
+        )
         let request = Fixture.request("x")
         try await Fixture.running([store]) {
             try #require(try await Fixture.insist(store, request).token != nil)
             for proxy in proxies.filter({ $0.requestBytes > 0 }).prefix(count - 1) { proxy.hold() }
-            // The client library alone would leave after 40 s.
-            try await eventually("the session stays with the silent server", within: .seconds(35)) {
-                (try? await store.renew([Renewal(key: request.key, lease: request.lease)])) == [
-                    .renewed(revokeRequested: false)
-                ]
-            }
+            // The client library alone would leave after 40 s, which is beyond the time limit of the call.
+            #expect(try await store.acquire(Fixture.request("y", contention: .fail)).token != nil)
+            let renewal = Renewal(key: request.key, lease: request.lease)
+            #expect(try await store.renew([renewal]) == [.renewed(revokeRequested: false)])
         }
     }
 
