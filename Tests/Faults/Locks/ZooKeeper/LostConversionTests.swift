@@ -17,8 +17,8 @@ struct LostConversionTests {
         try Fixture.store("127.0.0.1:\(proxy.port)", "&session=20s")
     }
 
-    /// The request that is cut off, before the server has it and after.
-    @Test("a downgrade whose reply is lost keeps the lock, and later renewals know its mode", arguments: [0, 1])
+    /// A conversion reads its node, replaces it, and reads the new one. The store repeats a read that is cut off.
+    @Test("a downgrade whose reply is lost keeps the lock, and later renewals know its mode", arguments: 0...3)
     func downgrade(_ passed: Int) async throws {
         let server = try await ZooKeeperServer()
         let proxy = try FaultProxy(to: server.port)
@@ -29,7 +29,7 @@ struct LostConversionTests {
             try await eventually("no watch") { try server.number(after: "Total watches:", in: "wchs") == 1 }
             proxy.cut(afterRequests: passed)
             let reply = try? await store.convert(Conversion(request.key, to: .shared))
-            #expect(reply == nil)
+            if passed < 2 { #expect(reply != nil) }
             try await eventually("its renewals stay unknown") {
                 let renewals = [Renewal(key: request.key, lease: .seconds(60))]
                 return (try? await store.renew(renewals)) == [.renewed(revokeRequested: false)]
@@ -42,7 +42,7 @@ struct LostConversionTests {
 
     @Test(
         "the store finds out the result of a mode change with a lost reply without another request",
-        arguments: [0, 1]
+        arguments: 0...3
     )
     func unasked(_ passed: Int) async throws {
         let server = try await ZooKeeperServer()
@@ -87,7 +87,7 @@ struct LostConversionTests {
         }
     }
 
-    @Test("an upgrade request that is cut off and then withdrawn keeps no reader out", arguments: [0, 1])
+    @Test("an upgrade request that is cut off and then withdrawn keeps no reader out", arguments: 0...3)
     func wish(_ passed: Int) async throws {
         let server = try await ZooKeeperServer()
         let proxy = try FaultProxy(to: server.port)
@@ -104,7 +104,7 @@ struct LostConversionTests {
             proxy.cut(afterRequests: passed)
             let upgrade = Conversion(update.key, to: .exclusive, contention: .queue)
             let reply = try? await store.convert(upgrade)
-            #expect(reply == nil)
+            if passed < 2 { #expect(reply != nil) }
             // As the engine does.
             try await eventually("it is not taken back") {
                 guard case .converted? = try? await store.convert(Conversion(update.key, to: .update)) else {
