@@ -152,10 +152,8 @@ MUTANTS = [
         "holding: replacement.holding", "holding: attempt.request.holding", fault="none",
     ),
     Mutant(
-        "outage", "a request that is sent late forgets that its lock is busy", "zookeeper",
-        "Locks/Holdfast/Engine/StoreWait.swift",
-        "guard error.code == .storeUnavailable else { throw error }", "guard self.path == .waited else { throw error }",
-        fault="slow",
+        "outage", "a request that waits in its process forgets that its lock is busy", "redis",
+        "Locks/Holdfast/LocalQueue/LocalWait.swift", "lock?.unansweredSince(for: arrival)", "Optional(arrival)", fault="none",
     ),
 ]  # fmt: skip
 
