@@ -68,7 +68,8 @@ extension RedisQuorumLockStore {
     public func release(_ grant: GrantKey) async throws -> ReleaseReply {
         let (doubted, entry) = self.requests.withLock { ($0.doubted(grant.id), $0.remove(grant.id)) }
         let total = self.nodes.count
-        let (needed, waitsForAll) = (self.needed, self.configuration.waitsForAll)
+        let needed = self.needed
+        let waitsForAll = self.configuration.waitsForAll
         let time = entry?.request.lease ?? Self.withdrawalLimit
         let outcome = await FanOut.run(total) { number, done in
             let node = self.nodes[number]
@@ -107,7 +108,8 @@ extension RedisQuorumLockStore {
     ///   of a minority expire.
     public func withdraw(_ request: GrantKey) async throws -> WithdrawReply {
         let held = self.requests.withLock { $0.remove(request.id) } != nil
-        let (needed, waitsForAll) = (self.needed, self.configuration.waitsForAll)
+        let needed = self.needed
+        let waitsForAll = self.configuration.waitsForAll
         let outcome = await FanOut.run(self.nodes.count) { number, done in
             self.nodes[number].withdraw(request, within: Self.withdrawalLimit, done: done)
         } decide: { (answers: [Result<WithdrawReply, LockError>?]) -> Result<WithdrawReply, LockError>? in

@@ -133,7 +133,8 @@ extension RedisQuorumLockStore {
         _ ask: @Sendable (QuorumNode, @escaping @Sendable (Result<Reply, LockError>) -> Void) -> Void,
         isDecided: @escaping @Sendable ([Reply]) -> Bool
     ) async throws -> [Reply?] {
-        let (needed, waitsForAll) = (self.needed, self.configuration.waitsForAll)
+        let needed = self.needed
+        let waitsForAll = self.configuration.waitsForAll
         let outcome = await FanOut.run(self.nodes.count) { number, done in
             ask(self.nodes[number], done)
         } decide: { (answers: [Result<Reply, LockError>?]) -> Result<[Reply?], LockError>? in

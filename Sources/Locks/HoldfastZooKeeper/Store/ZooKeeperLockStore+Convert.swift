@@ -187,7 +187,9 @@ extension ZooKeeperLockStore {
         of attempt: Attempt,
         in context: CallContext
     ) async throws(LockError) -> Bool? {
-        let (id, old, name) = (attempt.request.id, replacement.old, replacement.new)
+        let id = attempt.request.id
+        let old = replacement.old
+        let name = replacement.new
         guard let hold = self.entry(of: id)?.hold else { return false }
         let data = NodeData(
             owner: attempt.request.owner,
