@@ -218,7 +218,7 @@ struct SemanticsSuite {
         let held = request("a")
         _ = try await self.store.acquire(held)
         MainActor.assertIsolated()
-        _ = try await self.store.renew([Renewal(key: held.key, lease: .seconds(1))])
+        _ = try await self.store.renew([Renewal(key: held.key, lease: .seconds(3600))])
         MainActor.assertIsolated()
         #expect(try await self.store.release(held.key) == .released)
     }
