@@ -95,9 +95,7 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         self.peers = peers
         let level = configuration.options.consistency
         self.answersFromMemory = level == .memory || level == .confirmed && tierClient == nil
-        self.source = configuration.writing.map {
-            SourceAccess($0, packing: ValuePacking(configuration), name: name, service: service)
-        }
+        self.source = SourceAccess(configuration, name: name, service: service)
         self.options = configuration.options
         self.rule = LifetimeRule(configuration.options)
         self.isTagged = !configuration.options.tags.isEmpty

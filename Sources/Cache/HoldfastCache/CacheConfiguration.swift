@@ -89,6 +89,9 @@ public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sen
     /// The lease of the lock under which one process loads a key for all.
     ///
     /// Renewed during the load. When the process dies, another one loads after this time at the latest. 5 s by default.
+    ///
+    /// With write-through, it is also how long an old value can stay after its writer has died, and how long after the
+    /// error of a writer its commit may still arrive.
     public var loadLease: Duration = .seconds(5)
     /// The most invalidated tags that the shared tier keeps apart; 250,000 by default.
     ///

@@ -52,6 +52,8 @@ package struct Envelope: Sendable, Hashable {
     package var writer = ""
     /// The tags, sorted.
     package var tags: [String] = []
+    /// How long a change of the source may still commit (``HoldOff``); 0 if none is known to be under way.
+    var holdOff: Int64 = 0
     /// Whether the entry stands for a removal: the key has no value, for no time.
     var isTombstone: Bool { self.isNotFound && self.keptFor == 0 }
     /// The bytes of the value.
@@ -72,6 +74,8 @@ package struct Envelope: Sendable, Hashable {
     ///
     /// Longer ones are left out.
     private static let longestEntityTag = 4096
+    /// The beginning of the tag that stores the hold-off, so that older versions can read the entry.
+    private static let holdOffPrefix = "holdfast:hold-off/"
     /// The length up to the end of the generation.
     package static let generationEnd = 14
     /// The maximum length of `writer`.
@@ -123,8 +127,9 @@ package struct Envelope: Sendable, Hashable {
         let isNamed = writer.count <= Self.longestWriter
         bytes.append(UInt64(isNamed ? writer.count : 0), width: 1)
         if isNamed { bytes += writer }
-        bytes.append(UInt64(self.tags.count), width: 1)
-        for tag in self.tags {
+        let tags = self.holdOff > 0 ? self.tags + [Self.holdOffPrefix + String(self.holdOff)] : self.tags
+        bytes.append(UInt64(tags.count), width: 1)
+        for tag in tags {
             bytes.append(UInt64(tag.utf8.count), width: 1)
             bytes += tag.utf8
         }
@@ -197,6 +202,12 @@ package struct Envelope: Sendable, Hashable {
         for _ in 0..<count {
             guard let length = reader.number(1), let tag = reader.text(Int(length)) else { throw .damaged }
             head.tags.append(tag)
+        }
+        if let last = head.tags.last, last.utf8.starts(with: Self.holdOffPrefix.utf8),
+            let holdOff = Int64(last.dropFirst(Self.holdOffPrefix.count)), holdOff > 0
+        {
+            head.holdOff = holdOff
+            head.tags.removeLast()
         }
         return (head, flags)
     }

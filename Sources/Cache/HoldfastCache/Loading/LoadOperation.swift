@@ -730,7 +730,8 @@ final class LoadOperation: Sendable {
         guard now <= load.startedAt.after(self.options.hardTimeout) else { return nil }
         let loadTime = now - load.startedAt
         let lifetime = Lifetime(options, isNegative: isNegative, now: now, loadTime: loadTime)
-        result.lifetime = lifetime
+        let holdOff = keyState.holdOff(at: now)
+        result.lifetime = lifetime.limited(to: holdOff, from: now)
         let metadata = EntryMetadata(
             lifetime,
             now: now,
@@ -746,7 +747,7 @@ final class LoadOperation: Sendable {
             var write = try? tierClient.write(
                 encoded: tierClient.encode(content, renewing: renewed),
                 for: item.name,
-                metadata: metadata,
+                metadata: metadata.holdingOff(for: holdOff),
                 generation: keyState.generation,
                 if: .version(keyState.version)
             )

@@ -19,6 +19,7 @@ final class InvalidationRecovery: TierRoute {
     }
 
     let namespace: String
+    let holdOff: HoldOff?
     private let tier: GuardedTier
     private let bus: BusPort?
     private let retention: TagRetention?
@@ -29,7 +30,8 @@ final class InvalidationRecovery: TierRoute {
     private let wake = Wakeup()
     private let attemptEnded = Wakeup()
 
-    init(_ namespace: String, tier: GuardedTier, retention: TagRetention?, service: CacheService) {
+    init(_ namespace: String, tier: GuardedTier, retention: TagRetention?, holdOff: HoldOff?, service: CacheService) {
+        self.holdOff = holdOff
         self.retention = retention
         self.namespace = namespace
         self.tier = tier

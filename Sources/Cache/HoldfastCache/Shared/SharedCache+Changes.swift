@@ -37,10 +37,12 @@ extension SharedCache {
         // A tier that has switched to another store refuses the write, because that one does not know the generation.
         for _ in 0..<CacheLimits.maximumSwitchAttempts {
             let change = self.beginChange()
-            let generation = try await change.step(for: [boxed]) {
-                try await self.tierClient.read([boxed.name]).marks.current
+            let reading = try await change.step(for: [boxed]) { try await self.tierClient.read([boxed.name]) }
+            var seen = KeyState(version: 0, generation: reading.marks.current)
+            if self.tierClient.holdOff != nil {
+                seen.holdOffEnd = reading.entries.first.flatMap { self.tierClient.holdOffEnd(of: $0, for: boxed.name) }
             }
-            var entry = try self.entry(content, for: key, options: options, generation: generation, by: change)
+            var entry = try self.entry(content, for: key, options: options, after: seen, by: change)
             entry.write.purpose = purpose
             if case let version?? = try await change.write([entry]).first { return version }
         }
@@ -106,8 +108,8 @@ extension SharedCache {
             }
             guard !isInvalid else { return nil }
             if let new {
-                let generation = old.entry.keyState.generation
-                var entry = try self.entry(.value(new), for: key, options: options, generation: generation, by: change)
+                let seen = old.entry.keyState
+                var entry = try self.entry(.value(new), for: key, options: options, after: seen, by: change)
                 entry.write.condition = .version(version)
                 // The update has taken effect, whatever becomes of this write.
                 do { _ = try await change.write([entry]) } catch { self.memory.noteTierFailure(error) }
@@ -129,35 +131,34 @@ extension SharedCache {
         if case .unavailable(let error) = lookup { throw error }
         let seen = lookup.keyState ?? .empty
         var entry =
-            try value.map {
-                try self.entry(.value($0), for: key, options: options, generation: seen.generation, by: change)
-            }
+            try value.map { try self.entry(.value($0), for: key, options: options, after: seen, by: change) }
             ?? .init(key: self.memory.box(key), write: self.tierClient.removal(of: key.name, at: seen))
         entry.write.condition = .version(seen.version)
         return try await change.write([entry]).first ?? nil
     }
 
-    /// Encodes the state of a key that is made now, under an invalidation generation of the tier.
+    /// Encodes the state of a key that is made now, with the generation and the hold-off that a read has found.
     ///
     /// - Throws: When the value is not valid or too large, or cannot be encoded or encrypted.
     func entry(
         _ content: Content<Value>,
         for key: Key,
         options: CacheOptions,
-        generation: UInt64,
+        after seen: KeyState,
         by change: TierChange
     ) throws -> TierChange.Entry {
         let (key, now, content) = (
             self.memory.box(key), self.memory.now, content.boxed(isOptional: self.memory.isOptional)
         )
-        let lifetime = Lifetime(options, isNegative: content.isNegative, now: now)
-        let metadata = EntryMetadata(lifetime, now: now, tags: options.tags)
+        let holdOff = seen.holdOff(at: now)
+        let lifetime = Lifetime(options, isNegative: content.isNegative, now: now).limited(to: holdOff, from: now)
+        let metadata = EntryMetadata(lifetime, now: now, tags: options.tags).holdingOff(for: holdOff)
         guard
             let write = try self.tierClient.write(
                 encoded: self.tierClient.encode(content),
                 for: key.name,
                 metadata: metadata,
-                generation: generation,
+                generation: seen.generation,
                 if: .always
             )
         else {
@@ -166,7 +167,7 @@ extension SharedCache {
                 "the value has more than \(self.tierClient.maximumValue) bytes (maximumSharedValue)"
             )
         }
-        let inMemory = lifetime.inMemory(for: options.memoryTimeToLive, from: now)
+        let inMemory = lifetime.limited(to: options.memoryTimeToLive, from: now)
         let update = TierUpdate(content: content, lifetime: inMemory, tags: options.tags, generation: change.generation)
         return .init(key: key, write: write, update: update, loadTimeout: options.hardTimeout)
     }
@@ -199,7 +200,8 @@ extension SharedCache {
     ///
     /// To remove it from the source too, use ``removeFromSource(_:)``.
     ///
-    /// Needs one round trip. Loads of the key in progress, in any process, are not stored.
+    /// Needs one round trip. Loads of the key in progress, in any process, are not stored. In a cache with write-through
+    /// it needs two, and a value that is stored within ``CacheConfiguration/loadLease`` is kept only until then.
     ///
     /// - Parameter key: The key.
     /// - Throws: ``CacheError`` with a code of the tier, or `CancellationError`. The service then repeats the removal

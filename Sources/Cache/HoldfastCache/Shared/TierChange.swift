@@ -6,10 +6,16 @@ import HoldfastCore
 protocol TierRoute: Sendable {
     /// The name of the cache.
     var namespace: String { get }
+    /// The hold-off that follows each removal; `nil` unless the cache is known to have write-through.
+    var holdOff: HoldOff? { get }
     /// Calls the tier.
     func send<Answer: Sendable>(_ kind: TierCall, call: @escaping TierCall.Body<Answer>) async throws -> Answer
     /// Notifies the other processes of a change.
     func publish(_ change: BusMessage.Change)
+}
+
+extension TierRoute {
+    var holdOff: HoldOff? { nil }
 }
 
 /// A change of a shared cache: a call of the tier, and then ``commit(_:of:failure:store:)``.
@@ -111,8 +117,11 @@ struct TierChange {
         for batch in keys.batches {
             let (names, namespace) = (batch.map(\.name), self.route.namespace)
             do {
-                let removed = try await self.route.send(.removal) {
+                var removed = try await self.route.send(.removal) {
                     try await $0.remove(names, in: namespace, keepFor: CacheLimits.tombstoneTTL)
+                }
+                if let holdOff = self.route.holdOff {
+                    removed = await holdOff.begin(for: names, removedAs: removed, on: self.route)
                 }
                 for (key, version) in zip(batch, removed) { self.commit(self.change(of: key, to: version), of: key) }
                 versions += removed

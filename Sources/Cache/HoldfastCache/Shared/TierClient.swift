@@ -22,6 +22,9 @@ final class TierClient: Sendable {
     let writer: String
     /// The lease of the lock under which a key is loaded.
     let loadLease: Duration
+    /// The hold-off that follows each removal; `nil` without write-through.
+    let holdOff: HoldOff?
+    let clock: CacheClock
     /// The key with a name.
     let keyNamed: @Sendable (String) -> BoxedKey?
     /// The group in statistics of the key with a name; see ``CacheConfiguration/group``.
@@ -49,7 +52,19 @@ final class TierClient: Sendable {
     ) {
         (self.namespace, self.tier, self.bus, self.writer) = (name, tier, service.bus, service.name)
         self.retention = TagRetention(of: name, configuration: configuration, in: service)
-        self.recovery = InvalidationRecovery(name, tier: tier, retention: self.retention, service: service)
+        self.clock = service.clock
+        if case .through? = configuration.writing?.mode {
+            self.holdOff = HoldOff(duration: configuration.loadLease, codec: codec.id)
+        } else {
+            self.holdOff = nil
+        }
+        self.recovery = InvalidationRecovery(
+            name,
+            tier: tier,
+            retention: self.retention,
+            holdOff: self.holdOff,
+            service: service
+        )
         self.codec = BoxedCodec(codec, validation: configuration.validation)
         self.packing = ValuePacking(configuration)
         self.feeds = FeedBacklogs(patience: tier.tier.timeout ?? CacheLimits.longestWait, clock: service.clock)
@@ -212,7 +227,8 @@ final class TierClient: Sendable {
                 version: entry.version,
                 generation: reading.marks.current,
                 isOfSecondary: reading.isOfSecondary,
-                coversEarlierInvalidations: isComplete && reading.marks.current > 0
+                coversEarlierInvalidations: isComplete && reading.marks.current > 0,
+                holdOffEnd: self.holdOffEnd(of: entry, for: name, opened: verdicts[index].envelope)
             )
             do throws(EntryRejection) {
                 let verdict = verdicts[index].asOf(context.oldestUsableGeneration)
@@ -322,19 +338,11 @@ final class TierClient: Sendable {
     ///
     /// It rejects late writes like a tombstone.
     func removal(of name: String, at keyState: KeyState) -> TierWrite {
-        var over = Lifetime()
-        (over.freshUntil, over.revalidateUntil, over.keptUntil) = (0, 0, 0)
-        var envelope = EntryMetadata(over, now: 0).envelope(codec: self.codec.id, generation: keyState.generation)
-        (envelope.writer, envelope.isNotFound) = (self.writer, true)
-        var write = TierWrite(
-            envelope,
-            for: name,
-            in: self.namespace,
-            of: self.tier.tier,
-            if: .version(keyState.version)
-        )
-        write.timeToLive = CacheLimits.tombstoneTTL
-        return write
+        var envelope = Envelope.tombstone(codec: self.codec.id)
+        envelope.generation = keyState.generation
+        envelope.writer = self.writer
+        envelope.holdOff = keyState.holdOff(at: self.clock.now)?.nanoseconds ?? 0
+        return TierWrite(tombstone: envelope, for: name, in: self.namespace, if: .version(keyState.version))
     }
 
     /// Whether one of the tags of an entry was invalidated after it was read.

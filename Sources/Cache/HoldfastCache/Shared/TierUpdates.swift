@@ -26,7 +26,7 @@ extension ErasedCache {
         {
             limit = ttl
         }
-        return lifetime.inMemory(for: limit, from: now)
+        return lifetime.limited(to: limit, from: now)
     }
 
     /// The update for an entry that was read from the tier after an invalidation generation of this process.

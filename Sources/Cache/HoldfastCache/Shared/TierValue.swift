@@ -28,6 +28,8 @@ struct KeyState: Sendable, Hashable {
     var isOfSecondary = false
     /// Whether values of this generation or a higher one are newer than all invalidations from before the read.
     var coversEarlierInvalidations = false
+    /// Until when a change of the source may still commit (``HoldOff``); `nil` if none was under way.
+    var holdOffEnd: Int64?
 
     /// No entry.
     static let empty = KeyState(version: 0, generation: 0)
@@ -44,6 +46,8 @@ struct EntryMetadata: Sendable, Hashable {
     var entityTag: String?
     /// Sorted.
     var tags: [String]
+    /// See ``HoldOff``; 0 without one.
+    var holdOff: Int64 = 0
 
     /// Creates the metadata of an entry that is stored now.
     init(
@@ -73,6 +77,7 @@ struct EntryMetadata: Sendable, Hashable {
         self.loadTime = envelope.loadTime
         self.entityTag = envelope.entityTag
         self.tags = envelope.tags
+        self.holdOff = envelope.holdOff
     }
 
     /// The lifetime that the entry was given; `nil` if it was expired explicitly.
@@ -92,6 +97,7 @@ struct EntryMetadata: Sendable, Hashable {
         (metadata.freshFor, metadata.revalidateFor, metadata.keptFor) = (
             rest(self.freshFor), rest(self.revalidateFor), rest(self.keptFor)
         )
+        metadata.holdOff = rest(self.holdOff)
         return metadata
     }
 
@@ -105,6 +111,7 @@ struct EntryMetadata: Sendable, Hashable {
         let end = min(age, self.freshFor)
         var metadata = self
         metadata.freshFor = 0
+        metadata.holdOff = max(0, self.holdOff - age)
         // The time since the expiry counts for a value that is stale already.
         let over = age - end
         metadata.revalidateFor = self.freshFor == .max ? 0 : max(0, self.revalidateFor - self.freshFor - over)
@@ -122,13 +129,14 @@ struct EntryMetadata: Sendable, Hashable {
         envelope.loadTime = self.loadTime
         envelope.entityTag = self.entityTag
         envelope.tags = self.tags
+        envelope.holdOff = self.holdOff
         return envelope
     }
 }
 
 extension Lifetime {
-    /// The lifetime in memory of an entry of the tier; see ``CacheOptions/memoryTimeToLive``.
-    func inMemory(for limit: Duration?, from now: Int64) -> Lifetime {
+    /// The same lifetime, ended after a limit: ``CacheOptions/memoryTimeToLive`` or a ``HoldOff``.
+    func limited(to limit: Duration?, from now: Int64) -> Lifetime {
         guard let end = limit.map({ now.after($0) }) else { return self }
         var lifetime = self
         lifetime.freshUntil = min(self.freshUntil, end)
@@ -151,7 +159,8 @@ extension Lifetime {
         self.freshUntil = end(metadata.freshFor)
         self.revalidateUntil = end(metadata.revalidateFor)
         self.keptUntil = end(metadata.keptFor)
-        guard metadata.freshFor != .max else { return }
+        // A refresh during a hold-off would make an entry that ends just as soon.
+        guard metadata.freshFor != .max, metadata.holdOff == 0 else { return }
         switch options.refreshAhead {
         case .never: break
         case .after(let fraction): self.refreshAt = end(Int64(Double(metadata.freshFor) * fraction))
@@ -163,7 +172,7 @@ extension Lifetime {
 extension TierWrite {
     /// The write of an entry of a cache, which the tier keeps for as long as it may be served.
     init(_ envelope: Envelope, for key: String, in namespace: String, of tier: any CacheTier, if condition: Condition) {
-        let ttl = min(Duration.nanoseconds(envelope.keptFor), CacheLimits.longestLife)
+        let ttl = min(Duration.nanoseconds(max(envelope.keptFor, envelope.holdOff)), CacheLimits.longestLife)
         self.init(
             key: key,
             payload: envelope.encoded(for: key, in: namespace),

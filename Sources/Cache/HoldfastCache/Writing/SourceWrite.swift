@@ -7,9 +7,9 @@ import Synchronization
 /// Changes one key in the source and in the cache.
 ///
 /// Write-behind: the change goes to the queue, and then to the cache. Write-through: the change goes to the source under the
-/// lock of the key, and then to the cache. The cache forgets the key after an error that leaves the source unknown, and when
-/// it cannot take the change.
-struct SourceWrite<Key: Hashable & Sendable, Value: Sendable> {
+/// lock of the key, and then to the cache. The cache forgets the key while the writer is slow, after an error that leaves
+/// the source unknown, and when it cannot take the change. A ``HoldOff`` covers the death of the process.
+struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let cache: Cache<Key, Value>
     let key: Key
     let action: CacheAction<Value>
@@ -20,9 +20,10 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable> {
     ///
     /// - Parameters:
     ///   - apply: Changes the key in the cache.
-    ///   - lock: Acquires the lock under which all processes write the key; returns `nil` without one.
-    /// - Throws: As ``Cache/writeToSource(_:for:options:)``, and the errors of `lock` and ``forget``.
-    func run(apply: () async throws -> Void, lock: () async throws -> Lease? = { nil }) async throws {
+    ///   - prepare: Prepares the entry for a write-through, and returns the lock under which all processes write the
+    ///     key; `nil` without one.
+    /// - Throws: As ``Cache/writeToSource(_:for:options:)``, and the errors of `prepare`.
+    func run(apply: () async throws -> Void, prepare: () async throws -> Lease? = { nil }) async throws {
         guard let source = self.cache.source else {
             throw CacheError(.invalidArgument, "the cache \(self.cache.name) has no writer; set `writing` to use one")
         }
@@ -35,7 +36,7 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable> {
         try await self.cache.calls.counting(.write) {
             try await source.locks.withLock(for: [self.key]) {
                 guard let behind = source.behind else {
-                    return try await self.writeThrough(to: source, lock: lock, apply: apply)
+                    return try await self.writeThrough(to: source, under: prepare(), apply: apply)
                 }
                 // The queue first: a reader finds the change there if the cache evicts it.
                 try await behind.enqueue(self.action, for: self.key)
@@ -46,54 +47,61 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable> {
         }
     }
 
-    private func writeThrough(
-        to source: SourceAccess<Key, Value>,
-        lock: () async throws -> Lease?,
-        apply: () async throws -> Void
-    ) async throws {
-        let lease = try await lock()
+    private func writeThrough(to source: SourceAccess<Key, Value>, under lease: Lease?, apply: () async throws -> Void)
+        async throws
+    {
         do {
-            let token = self.cache.service.writeLocks?.hasLastingTokens == true ? lease?.fencingToken : nil
-            let version = source.versions.next(token: token, now: self.cache.now)
-            try await source.writer.write([CacheChange(key: self.key, action: self.action, version: version)])
+            try await self.callWriter(of: source, under: lease)
         } catch {
             self.cache.counts.withLock { $0.writeFailures &+= 1 }
-            // The source may have the change in spite of the error.
+            // The source may have the change in spite of the error, or get it later.
             await self.forgetKey()
+            let end = self.cache.now.after(source.holdOff)
+            _ = self.cache.service.timers.schedule(at: end) { [weak cache, key] in cache?.remove(key) }
             await lease?.release()
             throw (error as? PartialWriteFailure<Key>)?.failures[self.key] ?? error
         }
+        // The source has the change, so no error reaches the caller from here on.
         self.cache.counts.withLock { $0.writes &+= 1 }
-        do {
-            // When the lock is lost, before or during the change of the cache, its new holder may have written a newer value.
-            let isLost = { lease.map { (try? $0.checkValid()) == nil } ?? false }
-            let isApplied = isLost() ? false : (try? await apply()) != nil
-            if !isApplied || isLost() { try await self.forget() }
-        } catch {
-            // The source has the change, and the cache may have an older value.
-            if Task.isCancelled { await self.forgetKey() }
-            await lease?.release()
-            throw error
-        }
+        // When the lock is lost, before or during the change of the cache, its new holder may have written a newer value.
+        let isLost = { lease.map { (try? $0.checkValid()) == nil } ?? false }
+        let isApplied = isLost() ? false : (try? await apply()) != nil
+        if !isApplied || isLost() { await self.forgetKey() }
         await lease?.release()
     }
 
-    /// Removes the key from the cache.
-    ///
-    /// For a cancelled caller this happens in a task of the service, without a wait.
+    /// Calls the writer, and keeps removing the key while that takes long, because the commit may come at any time.
+    private func callWriter(of source: SourceAccess<Key, Value>, under lease: Lease?) async throws {
+        let removals = RepeatedJob(every: source.holdOff / 3, in: self.cache.service) { await self.forgetOrReport() }
+        defer { removals.stop() }
+        let token = self.cache.service.writeLocks?.hasLastingTokens == true ? lease?.fencingToken : nil
+        let version = source.versions.next(token: token, now: self.cache.now)
+        try await source.writer.write([CacheChange(key: self.key, action: self.action, version: version)])
+    }
+
+    /// Removes the key from the cache; for a cancelled caller, in a task of the service, for one timeout at most.
     private func forgetKey() async {
-        let (cache, forget) = (self.cache, self.forget)
-        let work: CacheService.Job = {
-            do {
-                try await forget()
-            } catch {
-                cache.invalidationFailed(error)
-            }
+        guard Task.isCancelled, self.cache.tierClient != nil else { return await self.forgetOrReport() }
+        self.cache.remove(self.key)
+        let ended = Wakeup()
+        let isAdded = self.cache.service.tasks.add {
+            await self.forgetOrReport()
+            ended.wake(.finished)
         }
-        guard Task.isCancelled else { return await work() }
-        cache.remove(self.key)
-        if !cache.service.tasks.add(work) {
-            cache.invalidationFailed(CacheError(.notRunning, "the cache service has stopped"))
+        guard isAdded else { return await self.forgetOrReport() }
+        guard self.cache.service.isRunning else { return }
+        let timers = self.cache.service.timers
+        let limit = self.cache.tierClient?.tier.tier.timeout ?? CacheLimits.longestWait
+        let timer = timers.schedule(at: self.cache.now.after(limit)) { ended.wake(.timer) }
+        _ = await ended.waitUncancelled()
+        timers.cancel(timer)
+    }
+
+    private func forgetOrReport() async {
+        do {
+            try await self.forget()
+        } catch {
+            self.cache.invalidationFailed(error)
         }
     }
 }
@@ -107,8 +115,12 @@ final class SourceAccess<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let behind: WriteBehind<Key, Value>?
     let versions: ChangeVersions
     let validation: (@Sendable (Value) throws -> Void)?
+    /// How long after its error a write-through may still commit.
+    let holdOff: Duration
 
-    init(_ writing: CacheWriting<Key, Value>, packing: ValuePacking, name: String, service: CacheService) {
+    init?(_ configuration: CacheConfiguration<Key, Value>, name: String, service: CacheService) {
+        guard let writing = configuration.writing else { return nil }
+        self.holdOff = configuration.loadLease
         self.writer = writing.writer
         self.versions = ChangeVersions(first: writing.firstVersion)
         self.validation = writing.validation
@@ -116,7 +128,7 @@ final class SourceAccess<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         case .through: self.behind = nil
         case .behind(let options, var access):
             access?.cache = name
-            access?.packing = packing
+            access?.packing = ValuePacking(configuration)
             self.behind = WriteBehind(
                 name,
                 writing: writing,

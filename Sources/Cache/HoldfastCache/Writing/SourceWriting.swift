@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Holdfast
 import HoldfastCore
-import HoldfastSupport
 import Synchronization
 
 // Writing to the source through a cache of this process.
@@ -11,7 +9,8 @@ extension Cache {
     ///
     /// Changes of one key take effect in the order of the calls. Loads of the key in progress are not stored.
     ///
-    /// Write-through writes to the source first. After this returns, source and cache have the value. Write-behind
+    /// Write-through writes to the source first. After this returns, the source has the value, and the cache has no older
+    /// one. A commit may arrive up to ``CacheConfiguration/loadLease`` after an error of the writer. Write-behind
     /// writes to the journal, if there is one, and to the cache. The source follows soon after; until then reads return
     /// the new value, also after its eviction from memory. A write-behind call waits until the service runs, and for
     /// room in the queue if the options say so.
@@ -30,7 +29,15 @@ extension Cache {
         try options.validate()
         try self.source?.validation?(value)
         let write = SourceWrite(cache: self, key: key, action: .set(value)) { self.remove(key) }
-        try await write.run { try self.set(value, for: key, options: options) }
+        var through: LocalWriteThrough<Key, Value>?
+        defer { through?.end() }
+        try await write.run {
+            guard let through else { return try self.set(value, for: key, options: options) }
+            through.store(value)
+        } prepare: {
+            through = LocalWriteThrough(key, in: self, options: options)
+            return nil
+        }
     }
 
     /// Removes a key from the source and from the cache, as configured by ``CacheConfiguration/writing``.
@@ -122,6 +129,9 @@ extension SharedCache {
     ///
     /// - Write-through with locks: one process at a time writes a key, and the version of the change is the fencing
     ///   token.
+    /// - Write-through: before the writer runs, the entry is made to end within ``CacheConfiguration/loadLease``. So no
+    ///   process keeps the old value if this one dies, or cannot reach the tier after the commit. The observer then gets
+    ///   `invalidationFailed`, and the call succeeds.
     /// - Write-behind: if the tier drops the entry or is down, other processes can get the old value until the source
     ///   has the change. Only one process should write a key.
     ///
@@ -130,29 +140,39 @@ extension SharedCache {
     ///   - key: The key.
     ///   - options: Options of the entry in the cache; `nil` for the cache's options.
     /// - Throws: As ``Cache/writeToSource(_:for:options:)``. Write-through also: ``CacheError`` with code
-    ///   ``CacheError/Code/lockUnavailable`` when the lock service is down and the write cannot continue without it,
-    ///   and nothing has changed; or with a code of the tier, or `CancellationError`, when the source has the value and
-    ///   other processes may not know. Write-behind has changed nothing whenever it throws.
+    ///   ``CacheError/Code/lockUnavailable`` when the lock service or the tier is down and the write may not continue
+    ///   without it (``CacheOptions/lockOutage``), and nothing has changed. Write-behind has changed nothing whenever it
+    ///   throws.
     public func writeToSource(_ value: Value, for key: Key, options: CacheOptions? = nil) async throws {
-        let (name, options, change) = (key.name, try self.checked(options), self.beginChange())
+        let options = try self.checked(options)
         // Checked first, because a value that the tier rejects must not reach the source either.
-        try CacheLimits.check([name], in: self.name)
-        _ = try self.entry(.value(value), for: key, options: options, generation: 0, by: change)
-        let write = SourceWrite(cache: self.memory, key: key, action: .set(value)) { try await self.remove(key) }
-        var before: TierClient.Lookup?
-        let watch = self.tierClient.watches.begin(name)
-        defer { self.tierClient.watches.end(watch, of: name) }
+        _ = try self.entry(.value(value), for: key, options: options, after: .empty, by: self.beginChange())
+        try await self.changeSource(to: value, for: key, options: options) {
+            try await self.storeQueued(.value(value), for: key, options: options)
+        }
+    }
+
+    /// Changes a key in the source; `nil` removes it.
+    ///
+    /// - Parameters:
+    ///   - value: The value.
+    ///   - key: The key.
+    ///   - options: Options of the entry.
+    ///   - storeQueued: Stores the change while it waits in the queue of write-behind.
+    /// - Throws: As ``writeToSource(_:for:options:)``.
+    private func changeSource(to value: Value?, for key: Key, options: CacheOptions, storeQueued: () async throws -> Void)
+        async throws
+    {
+        try CacheLimits.check([key.name], in: self.name)
+        let action = value.map(CacheAction.set) ?? .remove
+        let write = SourceWrite(cache: self.memory, key: key, action: action) { try await self.remove(key) }
+        guard !self.memory.writesBehind else { return try await write.run(apply: storeQueued) }
+        var through = SharedWriteThrough(key, in: self, options: options)
+        defer { through.end() }
         try await write.run {
-            guard let before else { return try await self.storeQueued(.value(value), for: key, options: options) }
-            // The tier accepts the write if it has dropped the entry of another writer.
-            guard watch.admits(before.keyState?.version ?? .max, hasFallback: self.tierClient.tier.traits.hasFallback),
-                try await self.replace(before, of: key, with: value, options: options, by: change) != nil
-            else { return try await self.remove(key) }
-        } lock: {
-            let lease = try await self.writeLock(key, options: options)
-            // A process without the lock may write the key meanwhile, and only the source knows which value is newer.
-            before = await self.tierClient.lookUp(name)
-            return lease
+            try await through.store(value)
+        } prepare: {
+            try await through.prepare()
         }
     }
 
@@ -169,16 +189,10 @@ extension SharedCache {
     /// - Parameter key: The key.
     /// - Throws: As ``writeToSource(_:for:options:)``.
     public func removeFromSource(_ key: Key) async throws {
-        let name = key.name
-        try CacheLimits.check([name], in: self.name)
-        let write = SourceWrite(cache: self.memory, key: key, action: .remove) { try await self.remove(key) }
-        try await write.run {
-            guard self.memory.source?.behind != nil else { return try await self.remove(key) }
+        try await self.changeSource(to: nil, for: key, options: self.options) {
             // Until the source has the removal, the tier has a negative entry with the TTL of a value.
             let options = self.options.with { ($0.negativeTimeToLive, $0.tags) = (nil, []) }
             try await self.storeQueued(.notFound, for: key, options: options)
-        } lock: {
-            try await self.writeLock(key, options: self.options)
         }
     }
 
@@ -191,35 +205,6 @@ extension SharedCache {
     /// The former name of ``removeFromSource(_:)``.
     @available(*, deprecated, renamed: "removeFromSource(_:)")
     public func erase(_ key: Key) async throws { try await self.removeFromSource(key) }
-
-    /// Acquires the lock under which all processes write a key.
-    ///
-    /// Loads have another lock, because they may take long.
-    private func writeLock(_ key: Key, options: CacheOptions) async throws -> Lease? {
-        guard let locks = self.memory.service.writeLocks else { return nil }
-        // One call cannot do without the lock, because its version has to fit among the tokens of the others.
-        guard options.coordination == .distributed || self.options.coordination == .distributed else { return nil }
-        do {
-            let resource = Resource(writeOf: key.name, in: self.name)
-            return try await locks.acquire(resource, options: self.tierClient.lockOptions)
-        } catch let error as CancellationError {
-            throw error
-        } catch {
-            let canReplaceToken =
-                !locks.hasLastingTokens
-                || self.memory.source?.versions.canReplaceToken(isKnownToUseTimes: locks.hasTimesAsTokens) == true
-            guard options.lockOutage == .proceedLocally, canReplaceToken else {
-                throw CacheError(
-                    .lockUnavailable,
-                    "the lock for a write of \(self.name) is unavailable",
-                    underlying: error
-                )
-            }
-            self.memory.counts.withLock { $0.unlockedFills &+= 1 }
-            self.memory.service.observe(.unlockedFill(cache: self.name, error: error))
-            return nil
-        }
-    }
 
     // MARK: - Dead letters
 

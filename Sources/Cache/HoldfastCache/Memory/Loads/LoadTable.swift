@@ -66,6 +66,11 @@ struct LoadTable: Sendable {
         self.members[load.key.hash, default: []].append(Member(load: load))
     }
 
+    /// Adds a load that no caller can join, so that it learns of the changes of its key.
+    mutating func watch(_ load: InFlightLoad) {
+        self.members[load.key.hash, default: []].append(Member(load: load, standing: .closed))
+    }
+
     /// Lets no further caller join a load.
     mutating func close(_ load: InFlightLoad) { _ = self.move(load, to: .closed) }
 

@@ -229,7 +229,7 @@ struct WriteThroughTests {
                 action: .set("old"),
                 forget: { try await cache.remove("a") }
             )
-            try await write.run(apply: apply, lock: { lease })
+            try await write.run(apply: apply, prepare: { lease })
             let found = try await nodes[1].cache.get("a")
             #expect(found == nil)
             withExtendedLifetime(shared) {}

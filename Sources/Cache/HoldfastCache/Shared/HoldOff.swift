@@ -1,0 +1,97 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCore
+
+/// The time in which a change of the source may still commit, so that no entry of its key may outlive it.
+///
+/// A writer can die between its commit and the change of the cache, and a commit can arrive after its error. So a
+/// write-through first gives the entry of its key a hold-off of ``CacheConfiguration/loadLease``. Nobody waits for it, and
+/// nobody has to end it:
+///
+/// 1. An entry with a hold-off ends with it. The next read then loads what the source has.
+/// 2. Whoever replaces an entry passes the rest of its hold-off on. Only the writer drops its own, with the new value.
+/// 3. A removal does not read the entry. In a cache with write-through it therefore begins a whole hold-off.
+///
+/// Memcached knows this as the hold-off time of a delete.
+struct HoldOff: Sendable {
+    /// The least that is left of a hold-off that has ended during a load, whose value is then only for those who wait.
+    fileprivate static let shortest: Duration = .milliseconds(1)
+
+    let duration: Duration
+    /// The id of the codec of the cache.
+    let codec: UInt8
+
+    /// Begins the hold-off of keys that were removed a moment ago.
+    ///
+    /// - Returns: The new versions; those of the removal where the tier takes no write.
+    func begin(for names: [String], removedAs versions: [UInt64], on route: any TierRoute) async -> [UInt64] {
+        let namespace = route.namespace
+        var envelope = Envelope.tombstone(codec: self.codec)
+        envelope.holdOff = self.duration.nanoseconds
+        let writes = names.map { TierWrite(tombstone: envelope, for: $0, in: namespace, if: .always).expendable }
+        guard let replies = try? await route.send(.write, call: { try await $0.write(writes, in: namespace) }) else {
+            return versions
+        }
+        return zip(replies, versions).map { reply, removed in
+            if case .written(let version) = reply { version } else { removed }
+        }
+    }
+}
+
+extension KeyState {
+    /// The hold-off of the next entry of the key; `nil` if the key had none when it was read.
+    func holdOff(at now: Int64) -> Duration? {
+        self.holdOffEnd.map { max(.nanoseconds($0 - now), HoldOff.shortest) }
+    }
+}
+
+extension EntryMetadata {
+    /// The metadata of the same entry with a hold-off, at whose end the entry ends too.
+    func holdingOff(for duration: Duration?) -> EntryMetadata {
+        guard let limit = duration?.nanoseconds else { return self }
+        var metadata = self
+        metadata.holdOff = limit
+        metadata.freshFor = min(self.freshFor, limit)
+        metadata.revalidateFor = min(self.revalidateFor, limit)
+        metadata.keptFor = min(self.keptFor, limit)
+        return metadata
+    }
+}
+
+extension TierClient {
+    /// Returns the end of the hold-off of an entry that was read just now; `nil` if it has none left.
+    ///
+    /// - Parameters:
+    ///   - entry: The entry.
+    ///   - name: The name of its key.
+    ///   - opened: Its envelope, if that has been decoded.
+    /// - Returns: The time.
+    func holdOffEnd(of entry: TierEntry, for name: String, opened: Envelope? = nil) -> Int64? {
+        guard let payload = entry.payload,
+            let envelope = opened ?? (try? Envelope(payload, for: name, in: self.namespace, limit: self.maximumValue)),
+            envelope.holdOff > entry.age.nanoseconds
+        else { return nil }
+        return self.clock.now.after(nanoseconds: envelope.holdOff - entry.age.nanoseconds)
+    }
+}
+
+extension Envelope {
+    /// An entry that stands for a removal.
+    static func tombstone(codec: UInt8) -> Envelope {
+        var envelope = Envelope(codec: codec)
+        envelope.isNotFound = true
+        envelope.freshFor = 0
+        envelope.revalidateFor = 0
+        envelope.keptFor = 0
+        return envelope
+    }
+}
+
+extension TierWrite {
+    /// The write of an entry that stands for a removal, which rejects late writes for as long as a tombstone does.
+    init(tombstone: Envelope, for key: String, in namespace: String, if condition: Condition) {
+        let payload = tombstone.encoded(for: key, in: namespace)
+        self.init(key: key, payload: payload, timeToLive: CacheLimits.tombstoneTTL, condition: condition)
+        self.purpose = .change
+    }
+}
