@@ -77,6 +77,8 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Whether entries carry tags by default.
     @usableFromInline
     let isTagged: Bool
+    @usableFromInline
+    let keyTags: KeyTags<Key>
     /// Whether a value can stand for an absent one, as `nil` of an optional does.
     @usableFromInline
     let isOptional = Content<Value>.isOptional
@@ -99,6 +101,7 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         self.options = configuration.options
         self.rule = LifetimeRule(configuration.options)
         self.isTagged = !configuration.options.tags.isEmpty
+        self.keyTags = KeyTags(configuration.tags)
         self.service = service
         self.calls = CallMonitor(clock: service.clock)
         let sizer = EntrySizer(configuration)
@@ -260,6 +263,9 @@ extension Cache {
     /// A caller does not get the value of a load that began before an invalidation that concerns it, but that of a new
     /// load. If the loader sets the tag only later, the caller waits for both loads.
     ///
+    /// An entry that lacks one of the ``CacheOptions/tags`` of the call is loaded again, and then has its own tags and
+    /// those of the call.
+    ///
     /// - Parameters:
     ///   - key: The key.
     ///   - options: Options of the entry; `nil` for the cache's options. The options of the caller that begins the load
@@ -278,7 +284,7 @@ extension Cache {
         loader: @escaping Loader
     ) async throws -> Value {
         let hash = Self.hash(key)
-        if case .hit(let value) = self.fastRead(key, hash: hash, at: options?.consistency) { return value }
+        if case .hit(let value) = self.fastRead(key, hash: hash, at: options?.consistency, tags: options?.tags) { return value }
         return try await self.valueOnSlowPath(for: key, hash: hash, options: options, loader: loader)
     }
 
@@ -289,13 +295,14 @@ extension Cache {
         _ key: Key,
         hash: UInt64,
         at level: CacheOptions.Consistency?,
+        tags: Set<String>? = nil,
         of function: FunctionFingerprint? = nil
     ) -> Shard.FastRead {
         guard level ?? self.options.consistency == .memory else {
             self.observe(key, hash: hash)
             return .slowPath
         }
-        let reader = FastReader(countsMisses: false, function: function)
+        let reader = FastReader(countsMisses: false, function: function, tags: tags)
         return self.fastRead(key, hash: hash, revalidateBelow: self.generations.revalidateBelow, by: reader)
     }
 
@@ -306,16 +313,18 @@ extension Cache {
         options: CacheOptions?,
         loader: @escaping Loader
     ) async throws -> Value {
-        try options?.validate()
         let read = self.read(key, hash: hash, options: options ?? self.options, loader: loader)
+        if options != nil || !read.ownTags.isEmpty { try read.options.validate() }
         return try await read.content().get(as: Value.self)
     }
 
     /// Prepares the read of a key, from where on nothing is generic.
     func read(_ key: Key, hash: UInt64, options: CacheOptions, loader: @escaping Loader) -> KeyRead {
-        KeyRead(cache: self, key: self.box(key, hash: hash), options: options) { running in
+        var read = KeyRead(cache: self, key: self.box(key, hash: hash), options: options) { running in
             [self.box(value: try await loader(LoadContext(running)))]
         }
+        if !self.keyTags.isEmpty { read.ownTags = self.keyTags(key) }
+        return read
     }
 
     /// Returns the value of a key, and loads it if it is missing.
@@ -334,7 +343,7 @@ extension Cache {
         loader: @escaping @Sendable () async throws -> Value
     ) async throws -> Value {
         let hash = Self.hash(key)
-        if case .hit(let value) = self.fastRead(key, hash: hash, at: options?.consistency) { return value }
+        if case .hit(let value) = self.fastRead(key, hash: hash, at: options?.consistency, tags: options?.tags) { return value }
         return try await self.valueOnSlowPath(for: key, hash: hash, options: options) { _ in try await loader() }
     }
 
@@ -376,7 +385,9 @@ extension Cache {
         let isPrefetch = self.isPrefetching
         let level = options?.consistency
         for key in keys {
-            if !isPrefetch, case .hit(let value) = self.fastRead(key, hash: Self.hash(key), at: level) {
+            let own = tags(key)
+            let required = own.isEmpty ? options?.tags : own.union(options?.tags ?? [])
+            if !isPrefetch, case .hit(let value) = self.fastRead(key, hash: Self.hash(key), at: level, tags: required) {
                 values.updateValue(value, forKey: key)
             } else {
                 others.insert(key)
@@ -403,7 +414,7 @@ extension Cache {
             let values = try await loader(keys, LoadContext(running))
             return keys.map { values[$0].map(self.box(value:)) ?? .notFound }
         }
-        let contents = try await read.contents(of: keys.map { self.box($0) }) { tags($0.unboxed()) }
+        let contents = try await read.contents(of: keys.map { self.box($0) }) { tags($0.unboxed()).union(self.tags(of: $0)) }
         for (key, content) in contents where content.hasValue {
             values.updateValue(try content.get(as: Value.self), forKey: key.unboxed())
         }
@@ -506,8 +517,8 @@ extension Cache {
     @inlinable
     @inline(__always)
     public func set(_ value: Value, for key: Key, options: CacheOptions? = nil) throws(CacheError) {
-        if let options {
-            try options.validate()
+        if options != nil || !self.keyTags.isEmpty {
+            let options = try self.options(for: key, given: options)
             self.passUpwards(options.tags)
             self.put(value, for: key, rule: LifetimeRule(options), tags: self.generations.tags(options.tags))
         } else {
@@ -630,8 +641,7 @@ extension Cache {
         options: CacheOptions? = nil,
         _ change: (Value?) throws -> Value?
     ) throws -> Value? {
-        let options = options ?? self.options
-        try options.validate()
+        let options = try self.options(for: key, given: options)
         self.passUpwards(options.tags)
         let rule = LifetimeRule(options)
         let hash = Self.hash(key)

@@ -25,6 +25,11 @@ public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sen
     public var eviction = Eviction.adaptive
     /// Options of entries whose call or loader sets none.
     public var options = CacheOptions()
+    /// Returns the tags of the entry of a key, which it gets in addition to all others, whichever call stores it.
+    ///
+    /// Called without a lock when an entry is loaded or stored, and not for a hit. An entry of the shared tier that lacks
+    /// these tags counts as missing.
+    public var tags: (@Sendable (Key) -> Set<String>)?
     /// The number of shards of the memory, each with a lock of its own; a power of two.
     ///
     /// `nil` chooses by capacity. Small caches have one shard, because each shard evicts on its own. So do caches with

@@ -4,6 +4,9 @@
 extension Cache {
     /// Returns the value of a key, and loads it with tags or a lifetime of its own if it is missing.
     ///
+    /// An entry that lacks one of the tags counts as missing, so each hit computes them. ``CacheConfiguration/tags`` spares
+    /// that work.
+    ///
     /// - Parameters:
     ///   - key: The key.
     ///   - tags: Tags of the entry, in addition to those of the cache.
@@ -20,8 +23,9 @@ extension Cache {
         loader: @escaping @Sendable () async throws -> Value
     ) async throws -> Value {
         let hash = Self.hash(key)
-        if case .hit(let value) = self.fastRead(key, hash: hash, at: nil) { return value }
-        let options = self.options.with(tags: tags(), timeToLive: timeToLive)
+        let tags = tags()
+        if case .hit(let value) = self.fastRead(key, hash: hash, at: nil, tags: tags) { return value }
+        let options = self.options.with(tags: tags, timeToLive: timeToLive)
         return try await self.valueOnSlowPath(for: key, hash: hash, options: options) { _ in try await loader() }
     }
 
@@ -64,6 +68,9 @@ extension Cache {
 
 extension SharedCache {
     /// Returns the value of a key, and loads it with tags or a lifetime of its own if it is missing.
+    ///
+    /// An entry that lacks one of the tags counts as missing, so each hit computes them. ``CacheConfiguration/tags`` spares
+    /// that work.
     ///
     /// - Parameters:
     ///   - key: The key.

@@ -25,6 +25,8 @@ protocol ErasedCache: DependentCache {
     func weigh(_ key: BoxedKey, content: BoxedContent) -> Int
     /// The string of a key, also in a cache without a tier; `nil` unless it is a ``CacheKey``.
     func text(of key: BoxedKey) -> String?
+    /// The tags that every entry of a key has; call it without a lock.
+    func tags(of key: BoxedKey) -> Set<String>
     /// The group of a key in profiles.
     func profileGroup(of key: BoxedKey) -> String
     /// The state of a key that waits in the queue of write-behind.

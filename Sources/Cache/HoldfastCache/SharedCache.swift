@@ -258,14 +258,14 @@ extension SharedCache {
         case .confirmed:
             let requirement = self.memory.requirement(.confirmed)
             let read = ConsistentRead(cache: self.memory, requirement: requirement, options: self.options)
-            if let content = try await read.confirm([key])[key] { return content }
+            if let content = try await read.confirm([key], tags: self.memory.tags(of:))[key] { return content }
             self.memory.countMiss(of: key)
             return nil
         case .source:
             throw CacheError(.invalidArgument, "a read from the source needs a loader; use value(for:options:loader:)")
         }
         if let queued = self.memory.queuedWrite(of: key) { return queued }
-        let lookups = try await self.memory.fetch([key], from: self.tierClient, options: self.options, level: .memory)
+        let lookups = try await self.memory.fetch([key], from: self.tierClient, options: self.options, level: .memory, tags: self.memory.tags(of:))
         switch lookups.first {
         case .found(let found)? where found.freshness == .fresh: return found.content
         case .unreadable?: return self.memory.reclaim(key)

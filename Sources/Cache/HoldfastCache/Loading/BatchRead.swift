@@ -45,7 +45,7 @@ struct BatchRead {
         let requirement = self.cache.requirement(isPrefetch ? .memory : self.options.consistency)
         if requirement.isStrict {
             self.contents = try await ConsistentRead(cache: self.cache, requirement: requirement, options: self.options)
-                .begin(keys)
+                .begin(keys, tags: tags)
         }
         var reads = try keys.filter { self.contents[$0] == nil }.map { key in
             var read = KeyRead(cache: self.cache, key: key, options: self.options, loader: self.loader)

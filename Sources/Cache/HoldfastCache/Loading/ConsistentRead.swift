@@ -18,12 +18,12 @@ struct ConsistentRead {
     /// The function with `@Cached` that reads.
     var function: FunctionFingerprint?
 
-    /// Performs the steps.
+    /// Performs the steps for keys, each of which requires the tags that `tags` returns.
     ///
     /// - Returns: The contents of the keys that need no load.
     /// - Throws: ``CacheError``, ``FunctionFingerprint/Conflict`` or `CancellationError`.
-    func begin(_ keys: [BoxedKey]) async throws -> [BoxedKey: BoxedContent] {
-        let known = self.requirement.level == .confirmed ? try await self.confirm(keys) : [:]
+    func begin(_ keys: [BoxedKey], tags: (BoxedKey) -> Set<String>) async throws -> [BoxedKey: BoxedContent] {
+        let known = self.requirement.level == .confirmed ? try await self.confirm(keys, tags: tags) : [:]
         let limit = self.cache.now.after(self.options.hardTimeout)
         for key in keys where known[key] == nil {
             var read = KeyRead(cache: self.cache, key: key, options: self.options) { _ in [] }
@@ -36,7 +36,7 @@ struct ConsistentRead {
     /// Returns the fresh entries of the tier, and stores them in memory.
     ///
     /// - Throws: ``CacheError`` when the tier cannot confirm one of the keys.
-    func confirm(_ keys: [BoxedKey]) async throws -> [BoxedKey: BoxedContent] {
+    func confirm(_ keys: [BoxedKey], tags: (BoxedKey) -> Set<String>) async throws -> [BoxedKey: BoxedContent] {
         let cache = self.cache
         guard !cache.isBroadcast else { throw CacheError.cannotConfirm }
         guard let tierClient = cache.tierClient else { return [:] }
@@ -44,7 +44,13 @@ struct ConsistentRead {
         for key in keys where cache.writesBehind { known[key] = cache.queuedWrite(of: key) }
         // A key that is too long for the tier has no entry there.
         let asked = keys.filter { known[$0] == nil && $0.name.utf8.count <= CacheLimits.maximumKey }
-        let lookups = try await cache.fetch(asked, from: tierClient, options: self.options, level: .confirmed)
+        let lookups = try await cache.fetch(
+            asked,
+            from: tierClient,
+            options: self.options,
+            level: .confirmed,
+            tags: tags
+        )
         for case (let key, .found(let found)) in zip(asked, lookups) where found.freshness == .fresh {
             if let conflict = self.function?.conflict(with: found.metadata.entityTag) { throw conflict }
             known[key] = found.content

@@ -58,8 +58,14 @@ struct KeyRead: Sendable {
     /// Whether the caller has waited for one load in vain, and that of another process would probably be no better.
     var isUrgent = false
 
-    /// The tags of this key of a batch, which its options include.
+    /// The tags of this key, which its options include.
     var ownTags: Set<String> = [] { didSet { self.options.tags.formUnion(self.ownTags) } }
+
+    /// The tags that an entry must have for this read; the options of a prefetch are those of a read of another key.
+    var requiredTags: Set<String> {
+        self.isPrefetch || self.options.tags.isEmpty
+            ? self.ownTags : self.cache.requiredTags(of: self.options).union(self.ownTags)
+    }
 
     /// The description of a load that this read begins now.
     var origin: InFlightLoad.Origin {
@@ -85,7 +91,7 @@ struct KeyRead: Sendable {
         read.requirement = self.cache.requirement(self.options.consistency)
         var first = ConsistentRead(cache: self.cache, requirement: read.requirement, options: self.options)
         first.function = self.function
-        if let content = try await first.begin([self.key])[self.key] { return content }
+        if let content = try await first.begin([self.key], tags: { _ in self.ownTags })[self.key] { return content }
         return try await read.readOrLoad()
     }
 
@@ -171,7 +177,7 @@ struct KeyRead: Sendable {
     func request(_ load: InFlightLoad, stale: StaleValue?) -> LoadRequest {
         if self.isUrgent { load.isUrgent.store(true, ordering: .relaxed) }
         let alarm = self.cache.scheduleTimeout(load, after: self.options.hardTimeout)
-        return LoadRequest(load: load, stale: stale, alarm: alarm, tags: self.ownTags)
+        return LoadRequest(load: load, stale: stale, alarm: alarm)
     }
 
     /// Counts a read for a group of keys, by the same rules as the counts of the memory.
@@ -199,6 +205,7 @@ struct KeyRead: Sendable {
         var key = ReadDecision.Situation(level: self.requirement.level, isShared: cache.tierClient != nil)
         key.isTierDown = cache.tierClient?.tier.isDown ?? false
         let outer = RunningLoader.reading(cache.dependents)
+        var required = self.requiredTags
 
         func begin(in loads: inout LoadTable, isBackground: Bool) -> InFlightLoad? {
             guard self.mayLoad(beside: loads, isBackground: isBackground, isAdmitted: isAdmitted) else { return nil }
@@ -211,11 +218,20 @@ struct KeyRead: Sendable {
                 origin: self.origin,
                 isBackground: isBackground
             )
+            load.require(required)
             loads.begin(load)
             return load
         }
         return cache.access(self.key) { entry, table in
             key.entry = entry.read(at: now, in: &table)
+            if key.entry != nil, !required.isEmpty, case let tags = entry.present?.record.tags?.names ?? [],
+                !tags.cover(required)
+            {
+                // The next entry keeps the tags of this one, or their readers would replace it in turn.
+                required.formUnion(tags)
+                entry.edit = .remove(.init(.removed, at: now))
+                key.entry = nil
+            }
             let found = key.entry == nil ? nil : entry.present
             if let found, let conflict = self.function?.conflict(with: found.record.entityTag) {
                 return .fail(conflict)
@@ -243,6 +259,7 @@ struct KeyRead: Sendable {
             case .join(let keepsStale):
                 guard let load = present else { return .notRunning }
                 if let conflict = self.function?.conflict(with: load.entityTag) { return .fail(conflict) }
+                load.require(required)
                 let stale = keepsStale && !self.requirement.isStrict ? found?.asStale(at: now) : nil
                 let reason = Recheck.joining(load, at: generation, revalidateBelow: key.isTierDown ? 0 : threshold)
                 // A load that the caller finds when it reads again began after its call.
@@ -345,6 +362,10 @@ struct KeyRead: Sendable {
             }
             if case .outcome(let outcome) = end, let ending = recheck?.rejection(of: outcome, from: load, for: self) {
                 return ending
+            }
+            // The load may have read the tier before this caller asked for its tags.
+            if isFirst, caller > 0, case .outcome(.content) = end, !(load.tags?.names ?? []).cover(self.requiredTags) {
+                return .readAgain
             }
             let offer = takesOffer ? self.cache.staleValue(offeredBy: load) : nil
             let result = Result { try self.result(of: load, after: end, stale: stale ?? offer) }

@@ -190,7 +190,9 @@ final class LoadOperation: Sendable {
     @inline(never)
     private func endWithQueuedWrite(_ request: LoadRequest) -> Bool {
         guard let content = self.cache.queuedWrite(of: request.key) else { return false }
-        self.end(request, with: self.result(.success(content), from: .writeQueue))
+        var result = self.result(.success(content), from: .writeQueue)
+        result.settings.require(request.load.requiredTags)
+        self.end(request, with: result)
         return true
     }
 
@@ -226,7 +228,13 @@ final class LoadOperation: Sendable {
         )
         return zip(items, lookups).compactMap { item, found in
             var item = item
-            var lookup = self.limitingAge(found, of: item, in: tierClient)
+            let required = item.request.load.requiredTags
+            let usable = tierClient.lookup(found, requiring: required)
+            // The next entry keeps the tags of this one, or their readers would replace it in turn.
+            if case .found(let lacking) = found, case .nothing = usable {
+                item.request.load.require(Set(lacking.metadata.tags))
+            }
+            var lookup = self.limitingAge(usable, of: item, in: tierClient)
             if case .found(let value) = lookup, value.isInvalidated {
                 if self.end(item, withInvalidated: value) { return nil }
                 lookup = .nothing(value.keyState)
@@ -240,7 +248,11 @@ final class LoadOperation: Sendable {
             // To find the same again is no further miss.
             if isFirst || result != nil || lookup.keyState == nil { self.cache.count(lookup, among: items.count) }
             guard var result else { return item }
-            if result.source == .tier { result.generation = item.generation }
+            if result.source == .tier {
+                result.generation = item.generation
+                // Memory keeps the entry of a program in another language with the tags of its readers.
+                if result.settings.options.tags.isEmpty { result.settings.require(required) }
+            }
             self.end(item.request, with: result)
             return nil
         }
@@ -467,10 +479,7 @@ final class LoadOperation: Sendable {
             if case .success(let content) = result.content, content.isNegative, item.hadValue {
                 result.settings.endsStaleValue = true
             }
-            if !item.request.tags.isEmpty {
-                result.settings.options.tags.formUnion(item.request.tags)
-                result.settings.options.tags = result.settings.allTags
-            }
+            result.settings.require(item.request.load.requiredTags)
             result.grant = item.grant
             return result
         }
@@ -776,14 +785,11 @@ final class LoadRequest: Sendable {
     let stale: StaleValue?
     /// The timer of the hard timeout.
     let alarm: CacheTimers.ID
-    /// The tags that this key has beyond those of the operation.
-    let tags: Set<String>
 
-    init(load: InFlightLoad, stale: StaleValue?, alarm: CacheTimers.ID, tags: Set<String>) {
+    init(load: InFlightLoad, stale: StaleValue?, alarm: CacheTimers.ID) {
         self.load = load
         self.stale = stale
         self.alarm = alarm
-        self.tags = tags
     }
 
     var key: BoxedKey { self.load.key }

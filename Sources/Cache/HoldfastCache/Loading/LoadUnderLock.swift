@@ -48,6 +48,7 @@ extension KeyRead {
         let requests = reads.map { read, stale in
             let generation = cache.generations.current
             let load = InFlightLoad(id: id, generation: generation, startedAt: cache.now, origin: read.origin)
+            load.require(read.requiredTags)
             steps.append(.wait(load, caller: load.join(), stale: stale))
             cache.access(read.key) { entry, table in
                 entry.forgotten = table.loads.supersede(read.key)

@@ -192,6 +192,12 @@ struct EntryTable: Sendable {
     @usableFromInline
     func admits(_ slot: Int32, generation: UInt64) -> Bool { self.details[Int(slot)].tags?.admits(generation) ?? true }
 
+    /// Whether the invalidation of each of some tags reaches an entry.
+    @usableFromInline
+    func covers(_ slot: Int32, tags: Set<String>) -> Bool {
+        self.slots[Int(slot)].hasDetails && self.details[Int(slot)].tags?.names.cover(tags) == true
+    }
+
     /// Whether an entry is the result of another function with `@Cached`.
     @usableFromInline
     func conflicts(_ slot: Int32, with function: FunctionFingerprint) -> Bool {

@@ -55,7 +55,7 @@ final class LockedShard<Key: Hashable & Sendable, Value: Sendable>: @unchecked S
                 key,
                 hash: hash,
                 revalidateBelow: revalidateBelow,
-                of: reader.function,
+                by: reader,
                 now: now
             )
             switch result {
@@ -79,9 +79,13 @@ struct FastReader {
     /// The function with `@Cached` that reads.
     @usableFromInline
     let function: FunctionFingerprint?
+    /// The tags that the entry must have; `nil` if any will do.
+    @usableFromInline
+    let tags: Set<String>?
 
     @inlinable
-    init(countsMisses: Bool, function: FunctionFingerprint? = nil) {
+    init(countsMisses: Bool, function: FunctionFingerprint? = nil, tags: Set<String>? = nil) {
+        self.tags = tags
         self.countsMisses = countsMisses
         self.function = function
     }

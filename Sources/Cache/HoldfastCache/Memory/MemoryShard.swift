@@ -95,7 +95,7 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
         _ key: Key,
         hash: UInt64,
         revalidateBelow: UInt64,
-        of function: FunctionFingerprint?,
+        by reader: FastReader,
         now: () -> Int64
     ) -> (FastRead, slot: Int32) {
         let slot = self.slot(of: key, hash: hash)
@@ -107,7 +107,8 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
             if entry.pointee.isTagged, !self.table.admits(slot, generation: generation) || RunningLoader.exists {
                 return .slowPath
             }
-            if let function, self.table.conflicts(slot, with: function) { return .slowPath }
+            if let function = reader.function, self.table.conflicts(slot, with: function) { return .slowPath }
+            if let tags = reader.tags, !tags.isEmpty, !self.table.covers(slot, tags: tags) { return .slowPath }
             guard case .value(let value) = entry.pointee.content else { return .slowPath }
             return .hit(value)
         }

@@ -20,7 +20,7 @@ extension SharedCache {
     /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument``, and nothing has changed; or with a code
     ///   of the tier. In that case the key is removed, as after an error of ``remove(_:)-(Key)``.
     public func set(_ value: Value, for key: Key, options: CacheOptions? = nil) async throws {
-        let options = try self.checked(options)
+        let options = try self.checked(options, for: key)
         try await self.withRecovery {
             try await self.store(.value(value), for: key, options: options, purpose: .change)
         }
@@ -72,13 +72,16 @@ extension SharedCache {
         options: CacheOptions? = nil,
         _ makeValue: (Value?) throws -> Value?
     ) async throws -> Value? {
-        let options = try self.checked(options)
+        let options = try self.checked(options, for: key)
         try await self.memory.service.awaitBus()
         let outer = RunningLoader.reading(self.memory.dependents)
         return try await CacheLimits.pausesBetweenAttempts.untilWritten(on: self.memory.service.clock.sleeper) {
             () -> Value?? in
             var change = self.beginChange()
-            let lookup = await self.tierClient.lookUp(key.name)
+            let lookup = self.tierClient.lookup(
+                await self.tierClient.lookUp(key.name),
+                requiring: self.memory.keyTags(key)
+            )
             if case .unavailable(let error) = lookup { throw error }
             guard self.tierClient.mayReplace(lookup) else {
                 throw CacheError(
@@ -189,9 +192,8 @@ extension SharedCache {
     }
 
     /// Validates the options of a new entry, and passes its tags to the loader that makes it.
-    func checked(_ options: CacheOptions?) throws(CacheError) -> CacheOptions {
-        let options = options ?? self.options
-        try options.validate()
+    func checked(_ options: CacheOptions?, for key: Key) throws(CacheError) -> CacheOptions {
+        let options = try self.memory.options(for: key, given: options)
         self.memory.passUpwards(options.tags)
         return options
     }

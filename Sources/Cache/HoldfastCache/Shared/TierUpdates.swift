@@ -46,12 +46,15 @@ extension ErasedCache {
 
     /// Reads keys from the tier without a load, and brings memory in line with it.
     ///
+    /// An entry counts as none if it lacks a tag of the options, or one that `tags` returns for its key.
+    ///
     /// - Throws: ``CacheError`` when the tier does not answer, or cannot confirm a value at that level.
     func fetch(
         _ keys: [BoxedKey],
         from tierClient: TierClient,
         options: CacheOptions,
-        level: CacheOptions.Consistency
+        level: CacheOptions.Consistency,
+        tags: (BoxedKey) -> Set<String>
     ) async throws -> [TierClient.Lookup] {
         let names = keys.map { $0.name }
         let watches = names.map(tierClient.watches.begin)
@@ -59,7 +62,10 @@ extension ErasedCache {
         let generation = self.generations.current
         let outer = RunningLoader.reading(self.dependents)
         let purpose: TierReadPurpose = level == .confirmed ? .confirmation : .lookup
-        let lookups = await tierClient.lookUp(names, for: purpose, mayUseReplica: level == .memory)
+        let required = self.requiredTags(of: options)
+        let lookups = zip(keys, await tierClient.lookUp(names, for: purpose, mayUseReplica: level == .memory)).map {
+            tierClient.lookup($1, requiring: required.union(tags($0)))
+        }
         for (index, lookup) in lookups.enumerated() {
             self.count(lookup, among: keys.count)
             if case .unavailable(let error) = lookup { throw error }

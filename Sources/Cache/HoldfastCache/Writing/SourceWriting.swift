@@ -25,8 +25,7 @@ extension Cache {
     ///   ``CacheError/Code/invalidArgument``, the error of the validation, the codec or the encryption, or
     ///   `CancellationError` during a wait, and nothing has changed.
     public func writeToSource(_ value: Value, for key: Key, options: CacheOptions? = nil) async throws {
-        let options = options ?? self.options
-        try options.validate()
+        let options = try self.options(for: key, given: options)
         try self.source?.validation?(value)
         let write = SourceWrite(cache: self, key: key, action: .set(value)) { self.remove(key) }
         var through: LocalWriteThrough<Key, Value>?
@@ -144,7 +143,7 @@ extension SharedCache {
     ///   without it (``CacheOptions/lockOutage``), and nothing has changed. Write-behind has changed nothing whenever it
     ///   throws.
     public func writeToSource(_ value: Value, for key: Key, options: CacheOptions? = nil) async throws {
-        let options = try self.checked(options)
+        let options = try self.checked(options, for: key)
         // Checked first, because a value that the tier rejects must not reach the source either.
         _ = try self.entry(.value(value), for: key, options: options, after: .empty, by: self.beginChange())
         try await self.changeSource(to: value, for: key, options: options) {
@@ -160,7 +159,12 @@ extension SharedCache {
     ///   - options: Options of the entry.
     ///   - storeQueued: Stores the change while it waits in the queue of write-behind.
     /// - Throws: As ``writeToSource(_:for:options:)``.
-    private func changeSource(to value: Value?, for key: Key, options: CacheOptions, storeQueued: () async throws -> Void)
+    private func changeSource(
+        to value: Value?,
+        for key: Key,
+        options: CacheOptions,
+        storeQueued: () async throws -> Void
+    )
         async throws
     {
         try CacheLimits.check([key.name], in: self.name)
@@ -191,7 +195,10 @@ extension SharedCache {
     public func removeFromSource(_ key: Key) async throws {
         try await self.changeSource(to: nil, for: key, options: self.options) {
             // Until the source has the removal, the tier has a negative entry with the TTL of a value.
-            let options = self.options.with { ($0.negativeTimeToLive, $0.tags) = (nil, []) }
+            var options = self.options
+            options.negativeTimeToLive = nil
+            options.tags = self.memory.keyTags(key)
+            try options.validate()
             try await self.storeQueued(.notFound, for: key, options: options)
         }
     }

@@ -47,6 +47,7 @@ final class InFlightLoad: Sendable {
         /// Called with the outcome, or when the load is superseded before.
         var onObsolete: (@Sendable () -> Void)?
         var tags: TagSet?
+        var requiredTags: Set<String> = []
         var entityTag: String?
         var supersessions = 0
         var isDetached = false
@@ -154,6 +155,14 @@ final class InFlightLoad: Sendable {
 
     /// Replaces the known tags of the value.
     func carry(_ tags: TagSet?) { self.state.withLock { $0.tags = tags } }
+
+    /// The tags that the result must have for its callers, whatever the loader sets.
+    var requiredTags: Set<String> { self.state.withLock { $0.requiredTags } }
+
+    /// Adds to the ``requiredTags``.
+    func require(_ tags: Set<String>) {
+        if !tags.isEmpty { self.state.withLock { $0.requiredTags.formUnion(tags) } }
+    }
 
     /// The ``FunctionFingerprint`` of the caller that began the load, and from its end the entity tag of the value.
     var entityTag: String? {

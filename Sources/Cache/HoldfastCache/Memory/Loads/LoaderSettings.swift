@@ -40,6 +40,13 @@ struct LoaderSettings: Sendable {
         }
     }
 
+    /// Adds tags after the loader has returned; the tag that stands for all others replaces too many.
+    mutating func require(_ tags: Set<String>) {
+        guard !tags.isSubset(of: self.options.tags) else { return }
+        self.options.tags.formUnion(tags)
+        if self.options.tags.count > CacheLimits.maximumTags { self.options.tags = [CacheLimits.anyTag] }
+    }
+
     /// Changes the lifetime.
     mutating func setLifetime(_ change: (inout CacheOptions) -> Void) {
         change(&self.options)
