@@ -111,7 +111,7 @@ extension HoldfastService {
     ///
     /// - Parameters:
     ///   - feed: The changes.
-    ///   - caches: The caches, each a `Cache` or a `SharedCache`.
+    ///   - caches: The caches, each a `Cache`, a `SharedCache` or a `LoadingCache`.
     ///   - tags: The tags of their entries.
     /// - Throws: `LockError` when the service has stopped.
     public func follow(_ feed: some ChangeFeed, invalidating caches: [any TaggedCache], tags: TableTags = TableTags())

@@ -21,7 +21,7 @@ extension HoldfastService {
     ///
     /// - Parameters:
     ///   - tables: The tables in the service's database, written as in SQL.
-    ///   - caches: The caches, each a `Cache` or a `SharedCache`.
+    ///   - caches: The caches, each a `Cache`, a `SharedCache` or a `LoadingCache`.
     ///   - tags: The tags of their entries.
     /// - Throws: `LockError` when the service has stopped, or its store is not PostgreSQL.
     public func follow(_ tables: [String], invalidating caches: [any TaggedCache], tags: TableTags = TableTags())
@@ -35,6 +35,30 @@ extension HoldfastService {
             )
         }
         try self.follow(PostgresChangeFeed(tier.pool, watching: tables), invalidating: caches, tags: tags)
+    }
+
+    /// Makes a cache follow a table whose primary key is the key of the cache.
+    ///
+    /// ```swift
+    /// try holdfast.follow(table: "products", byPrimaryKeyIn: products)
+    /// ```
+    ///
+    /// Every entry gets the tags of its row, whichever call stores it. A commit that changes the row then invalidates the
+    /// entry, as described for ``follow(_:invalidating:tags:)``. Call it in every process, before the cache is used.
+    ///
+    /// - Parameters:
+    ///   - table: The table in the service's database, written as in SQL.
+    ///   - cache: The cache. The description of a key must be the text of its primary key, as for a number, a string or
+    ///     a `UUID`.
+    ///   - tags: The tags of the database.
+    /// - Throws: As ``follow(_:invalidating:tags:)``.
+    public func follow(
+        table: String,
+        byPrimaryKeyIn cache: some KeyedCache<some CustomStringConvertible & Hashable & Sendable>,
+        tags: TableTags = TableTags()
+    ) throws(LockError) {
+        cache.addTags { tags.row($0, of: table) }
+        try self.follow([table], invalidating: [cache], tags: tags)
     }
 
     /// Invalidates in all processes what is made from followed tables, because no trigger sees `ALTER TABLE`.

@@ -2,7 +2,7 @@
 
 import Synchronization
 
-/// A cache whose entries can be invalidated by their tags: `Cache` and `SharedCache`.
+/// A cache whose entries can be invalidated by their tags: `Cache`, `SharedCache` and `LoadingCache`.
 public protocol TaggedCache: AnyObject, Sendable {
     /// The name of the cache.
     var name: String { get }
@@ -21,7 +21,7 @@ public protocol TaggedCache: AnyObject, Sendable {
     func invalidateInTier(tag: String) async throws
 }
 
-/// `Cache` and `SharedCache`, whatever their keys and values are.
+/// The caches of this module, whatever their keys and values are.
 protocol OwnTaggedCache {
     var erased: any ErasedCache { get }
 }
@@ -72,4 +72,25 @@ extension SharedCache: TaggedCache, OwnTaggedCache {
     /// - Throws: `CacheError` when the tier is down.
     @_documentation(visibility: internal)
     public func invalidateInTier(tag: String) async throws { try await self.invalidate(tag: tag) }
+}
+
+extension LoadingCache: TaggedCache, OwnTaggedCache {
+    var erased: any ErasedCache { self.memory }
+
+    /// Begins to invalidate a tag in the cache.
+    ///
+    /// - Parameter tag: The tag.
+    /// - Returns: `nil`, because the invalidation cannot be cancelled.
+    /// - Throws: `CacheError` when the tag is too long for a shared cache, or its service has stopped.
+    @_documentation(visibility: internal)
+    public func beginInvalidation(of tag: String) throws(CacheError) -> ScheduledInvalidation? {
+        try self.base.beginInvalidation(of: tag)
+    }
+
+    /// Invalidates a tag in the shared tier, if there is one.
+    ///
+    /// - Parameter tag: The tag.
+    /// - Throws: `CacheError` when the tier is down.
+    @_documentation(visibility: internal)
+    public func invalidateInTier(tag: String) async throws { try await self.base.invalidateInTier(tag: tag) }
 }

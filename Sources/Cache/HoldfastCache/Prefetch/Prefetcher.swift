@@ -16,8 +16,8 @@ import Synchronization
 /// only tries from time to time whether that has changed. Prefetching makes reads faster and costs the source some more
 /// loads; `holdfast bench hit-ratio --prefetch` shows both for a recorded trace.
 ///
-/// A prefetch does not store negative entries. The tags that the call for a key will have are unknown, so the
-/// invalidation of any tag makes a value that was loaded ahead invalid.
+/// A prefetch does not store negative entries. Unless the cache is a ``LoadingCache``, the tags that the loader of a key
+/// will set are unknown, so the invalidation of any tag makes a value that was loaded ahead invalid.
 ///
 /// All reads must go through the prefetcher. It can be used as long as the service of the cache runs.
 public final class Prefetcher<Key: Hashable & Sendable, Value: Sendable>: Sendable {
@@ -35,7 +35,8 @@ public final class Prefetcher<Key: Hashable & Sendable, Value: Sendable>: Sendab
     }
 
     private let cache: Cache<Key, Value>
-    private let loader: Cache<Key, Value>.BatchLoader
+    private let readOne: @Sendable (Key, CacheOptions?) async throws -> Value
+    private let readSeveral: @Sendable ([Key], CacheOptions?) async throws -> [Key: Value]
     private let limit: Int
     private let predictor: Mutex<AccessPredictor<Key>>
     private let loads = Atomic(0)
@@ -46,13 +47,43 @@ public final class Prefetcher<Key: Hashable & Sendable, Value: Sendable>: Sendab
     ///   - cache: The cache.
     ///   - options: The settings.
     ///   - loader: Loads the values of keys. Keys that are missing in the result have no value.
-    public init(
+    public convenience init(
         _ cache: Cache<Key, Value>,
         options: Options = Options(),
         loader: @escaping Cache<Key, Value>.BatchLoader
     ) {
+        self.init(cache, options: options) { key, options in
+            try await cache.value(for: key, options: options) { context in
+                guard let value = try await loader([key], context)[key] else { throw NotFound() }
+                return value
+            }
+        } readSeveral: { keys, options in
+            try await cache.values(for: keys, options: options, loader: loader)
+        }
+    }
+
+    /// Creates a prefetcher of a cache that has a loader.
+    ///
+    /// - Parameters:
+    ///   - cache: The cache.
+    ///   - options: The settings.
+    public convenience init(_ cache: LoadingCache<Key, Value>, options: Options = Options()) {
+        self.init(cache.memory, options: options) { key, options in
+            try await cache.value(for: key, options: options)
+        } readSeveral: { keys, options in
+            try await cache.values(for: keys, options: options)
+        }
+    }
+
+    private init(
+        _ cache: Cache<Key, Value>,
+        options: Options,
+        readOne: @escaping @Sendable (Key, CacheOptions?) async throws -> Value,
+        readSeveral: @escaping @Sendable ([Key], CacheOptions?) async throws -> [Key: Value]
+    ) {
         self.cache = cache
-        self.loader = loader
+        self.readOne = readOne
+        self.readSeveral = readSeveral
         self.limit = max(1, options.concurrentLoads)
         self.predictor = Mutex(
             AccessPredictor(capacity: max(1, options.learnedKeys), following: options.following)
@@ -72,10 +103,7 @@ public final class Prefetcher<Key: Hashable & Sendable, Value: Sendable>: Sendab
     public func value(for key: Key, options: CacheOptions? = nil) async throws -> Value {
         let likely = self.predictor.withLock { $0.read(key) }.filter { !self.cache.contains($0) }
         if !likely.isEmpty { self.loadAhead(likely, options: options) }
-        return try await self.cache.value(for: key, options: options) { context in
-            guard let value = try await self.loader([key], context)[key] else { throw NotFound() }
-            return value
-        }
+        return try await self.readOne(key, options)
     }
 
     private func loadAhead(_ keys: [Key], options: CacheOptions?) {
@@ -87,7 +115,7 @@ public final class Prefetcher<Key: Hashable & Sendable, Value: Sendable>: Sendab
             defer { self.loads.subtract(1, ordering: .relaxed) }
             // No caller waits for the error; a caller that needs the key loads it again.
             let found = try? await AccessContext.$isPrefetch.withValue(true) {
-                try await self.cache.values(for: keys, options: options, loader: self.loader)
+                try await self.readSeveral(keys, options)
             }
             guard let found else { return }
             self.predictor.withLock { predictor in for key in found.keys { predictor.loadedAhead(key) } }

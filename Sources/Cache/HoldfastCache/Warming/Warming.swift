@@ -63,7 +63,7 @@ extension SharedCache {
         try await self.warm(source, keysPerSecond: keysPerSecond, onProgress: onProgress, using: .each(loader, options))
     }
 
-    private func warm(
+    func warm(
         _ source: WarmingSource<Key>,
         keysPerSecond: Int?,
         onProgress: (WarmingProgress) -> Void,

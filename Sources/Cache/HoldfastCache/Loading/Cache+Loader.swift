@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+
+extension Cache {
+    /// Gives the cache a loader of one key, so that reads need none.
+    ///
+    /// - Parameter loader: Loads the value of a key; throws ``NotFound`` when there is none.
+    /// - Returns: This cache with its loader.
+    public func withLoader(_ loader: @escaping @Sendable (Key) async throws -> Value) -> LoadingCache<Key, Value> {
+        self.withLoader { key, _ in try await loader(key) }
+    }
+
+    /// Gives the cache a loader of one key that may set how its value is cached.
+    ///
+    /// - Parameter loader: Loads the value of a key; throws ``NotFound`` when there is none.
+    /// - Returns: This cache with its loader.
+    public func withLoader(_ loader: @escaping @Sendable (Key, LoadContext<Value>) async throws -> Value)
+        -> LoadingCache<Key, Value>
+    {
+        LoadingCache(self, memory: self, loader: .one(loader))
+    }
+
+    /// Gives the cache a loader of several keys, so that reads need none.
+    ///
+    /// - Parameter loader: Loads the missing values of a read. Keys that are missing in the result have no value.
+    /// - Returns: This cache with its loader.
+    public func withBatchLoader(_ loader: @escaping @Sendable ([Key]) async throws -> [Key: Value]) -> LoadingCache<
+        Key, Value
+    > {
+        LoadingCache(self, memory: self, loader: .batch(loader))
+    }
+}
+
+extension SharedCache {
+    /// Gives the cache a loader of one key, so that reads need none.
+    ///
+    /// - Parameter loader: Loads the value of a key; throws ``NotFound`` when there is none.
+    /// - Returns: This cache with its loader.
+    public func withLoader(_ loader: @escaping @Sendable (Key) async throws -> Value) -> LoadingCache<Key, Value> {
+        self.withLoader { key, _ in try await loader(key) }
+    }
+
+    /// Gives the cache a loader of one key that may set how its value is cached.
+    ///
+    /// - Parameter loader: Loads the value of a key; throws ``NotFound`` when there is none.
+    /// - Returns: This cache with its loader.
+    public func withLoader(_ loader: @escaping @Sendable (Key, LoadContext<Value>) async throws -> Value)
+        -> LoadingCache<Key, Value>
+    {
+        LoadingCache(self, memory: self.memory, loader: .one(loader))
+    }
+
+    /// Gives the cache a loader of several keys, so that reads need none.
+    ///
+    /// - Parameter loader: Loads the missing values of a read. Keys that are missing in the result have no value.
+    /// - Returns: This cache with its loader.
+    public func withBatchLoader(_ loader: @escaping @Sendable ([Key]) async throws -> [Key: Value]) -> LoadingCache<
+        Key, Value
+    > {
+        LoadingCache(self, memory: self.memory, loader: .batch(loader))
+    }
+}
