@@ -95,7 +95,7 @@ struct BatchRead {
         var again: [KeyRead] = []
         var hasWaitedInVain = false
         while !self.waits.isEmpty {
-            var blocked: [(read: KeyRead, stale: StaleValue?)] = []
+            var blocked: [(read: KeyRead, blockage: KeyRead.Blockage)] = []
             while case (var read, let step)? = self.waits.popFirst() {
                 switch try await read.finish(step, by: deadline, isFirst: self.deadline == nil, soft: soft) {
                 case .content(let content): self.contents[read.key] = content
@@ -104,7 +104,7 @@ struct BatchRead {
                     hasWaitedInVain = true
                     read.isUrgent = isChangingFast
                     again.append(read)
-                case .blocked(let stale): blocked.append((read, stale))
+                case .blocked(let blockage): blocked.append((read, blockage))
                 }
             }
             let steps = await KeyRead.loadAsHolder(blocked, options: self.options)

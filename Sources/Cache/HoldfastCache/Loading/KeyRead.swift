@@ -24,7 +24,7 @@ struct KeyRead: Sendable {
         /// The result was invalidated before the call, and perhaps since too. The caller's timeout begins anew.
         case outdated(isChangingFast: Bool)
         /// The load waits for a lock that the caller holds.
-        case blocked(stale: StaleValue?)
+        case blocked(Blockage)
     }
 
     /// The result of reading memory under the lock of a shard.
@@ -108,8 +108,8 @@ struct KeyRead: Sendable {
             }
             let end = deadline ?? self.deadline(of: step, as: id)
             var ending = try await self.finish(step, by: end, isFirst: isFirst)
-            if case .blocked(let stale) = ending {
-                let steps = await Self.loadAsHolder([(self, stale)], options: self.options)
+            while case .blocked(let blockage) = ending {
+                let steps = await Self.loadAsHolder([(self, blockage)], options: self.options)
                 ending = try await self.finish(steps[0], by: end, isFirst: isFirst)
             }
             if case .content(let content) = ending { return content }
@@ -291,7 +291,7 @@ struct KeyRead: Sendable {
     }
 
     /// The load in progress, unless it would store a value that only the tags of this caller show to be outdated.
-    private func loadToJoin(in loads: LoadTable) -> InFlightLoad? {
+    func loadToJoin(in loads: LoadTable) -> InFlightLoad? {
         guard let load = loads.open(self.key) else { return nil }
         if self.cache.generations.admits(load.generation, tags: self.options.tags) { return load }
         return load.tags?.admits(load.generation) == false ? load : nil
@@ -358,7 +358,7 @@ struct KeyRead: Sendable {
             let end = try await self.wait(for: load, as: caller, fallback: fallback, until: isFirst ? nil : deadline)
             if case .blocked = end {
                 self.cache.leave(load, abandonment: self.options.abandonment)
-                return .blocked(stale: stale)
+                return .blocked(Blockage(load: load, stale: stale))
             }
             if case .outcome(let outcome) = end, let ending = recheck?.rejection(of: outcome, from: load, for: self) {
                 return ending

@@ -7,8 +7,15 @@ import Synchronization
 // A caller that holds a lock, and a load that waits for this lock.
 //
 // A load never re-enters the lock of a caller: it belongs to all callers, and can outlive each of them. Instead the
-// holder leaves the load and runs one of its own in its own task, which has ended before the holder continues.
+// holder leaves the load and runs one of its own in its own task, which has ended before the holder continues. Other
+// holders share that load, unless it turns out to wait for one of their locks too.
 extension KeyRead {
+    /// A load that may wait for a lock of a caller, and the stale value of that caller.
+    struct Blockage: Sendable {
+        let load: InFlightLoad
+        let stale: StaleValue?
+    }
+
     /// The interval at which a holder that waits for another process checks whether its locks have waiters.
     private static var waiterPoll: Duration { .seconds(1) }
 
@@ -40,30 +47,52 @@ extension KeyRead {
     /// Loads keys of one call together in the task of the caller, in place of the loads in progress.
     ///
     /// - Returns: The step that gives the caller the result of each.
-    static func loadAsHolder(_ reads: [(read: KeyRead, stale: StaleValue?)], options: CacheOptions) async -> [Step] {
+    static func loadAsHolder(_ reads: [(read: KeyRead, blockage: Blockage)], options: CacheOptions) async -> [Step] {
         guard let first = reads.first?.read else { return [] }
         let cache = first.cache
         let id = cache.service.nextLoad()
-        var steps: [Step] = []
-        let requests = reads.map { read, stale in
-            let generation = cache.generations.current
-            let load = InFlightLoad(id: id, generation: generation, startedAt: cache.now, origin: read.origin)
-            load.require(read.requiredTags)
-            steps.append(.wait(load, caller: load.join(), stale: stale))
-            cache.access(read.key) { entry, table in
-                entry.forgotten = table.loads.supersede(read.key)
-                table.loads.begin(load)
+        var own: [Step] = []
+        var requests: [LoadRequest] = []
+        let steps = reads.map { read, blockage in
+            let step = read.joinOrBeginAsHolder(after: blockage, as: id)
+            if case .wait(let load, _, _, _) = step, load.id == id {
+                own.append(step)
+                requests.append(read.request(load, stale: blockage.stale))
             }
-            return read.request(load, stale: stale)
+            return step
         }
+        guard !requests.isEmpty else { return steps }
         // The loads that wait for the caller may have claimed the keys.
         let options = options.with { $0.coordination = .process }
-        let operation = LoadOperation(for: cache, requests: requests, options: options) { [steps] running in
-            defer { if Task.isCancelled { Self.withdraw(steps, from: cache) } }
+        let operation = LoadOperation(for: cache, requests: requests, options: options) { [own] running in
+            defer { if Task.isCancelled { Self.withdraw(own, from: cache) } }
             return try await first.loader(running)
         }
         await operation.performForHolder()
         return steps
+    }
+
+    /// Joins the load that another holder has begun in place of the blocked one, or registers such a load.
+    private func joinOrBeginAsHolder(after blockage: Blockage, as id: LoadID) -> Step {
+        var origin = self.origin
+        origin.isOfHolder = true
+        let generation = self.cache.generations.current
+        let own = InFlightLoad(id: id, generation: generation, startedAt: self.cache.now, origin: origin)
+        let required = self.requiredTags
+        return self.cache.access(self.key) { entry, table in
+            var load = own
+            if let other = self.loadToJoin(in: table.loads), other.isOfHolder,
+                other.id.number > blockage.load.id.number,
+                self.requirement.isMet(by: other.requirement)
+            {
+                load = other
+            } else {
+                entry.forgotten = table.loads.supersede(self.key)
+                table.loads.begin(own)
+            }
+            load.require(required)
+            return .wait(load, caller: load.join(), stale: blockage.stale)
+        }
     }
 
     /// The cancellation of the holder is no result for other callers, so they read again.

@@ -76,6 +76,8 @@ final class InFlightLoad: Sendable {
     let isPrefetch: Bool
     /// Whether the caller that began the load has returned the present value.
     let isBackground: Bool
+    /// Whether the load runs in the task of a caller that holds locks, and waits for no other process.
+    let isOfHolder: Bool
     /// The level of the read that began the load, and when it began.
     let requirement: Requirement
     /// Whether the loader was called, so that the load no longer waits for the tier or another process.
@@ -105,12 +107,14 @@ final class InFlightLoad: Sendable {
         let tags: TagSet?
         let entityTag: String?
         let isPrefetch: Bool
+        var isOfHolder = false
     }
 
     /// Creates a load that begins now, in an invalidation generation.
     init(id: LoadID, generation: UInt64, startedAt: Int64, origin: Origin, isBackground: Bool = false) {
         self.key = origin.key
         self.isBackground = isBackground
+        self.isOfHolder = origin.isOfHolder
         self.seenGeneration = Atomic(generation)
         self.resultGeneration = Atomic(generation)
         (self.id, self.generation, self.startedAt) = (id, generation, startedAt)
