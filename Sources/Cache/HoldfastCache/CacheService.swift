@@ -298,8 +298,16 @@ public final class CacheService: Sendable {
     /// - Throws: The first error of ``SharedCache/invalidate(tag:)``, after all caches were tried.
     public func invalidate(tag: String) async throws {
         try await self.awaitBus()
+        let caches = self.caches
+        try await Self.invalidate(tag: tag, in: caches)
+        // Between the invalidations of two caches, another process may have made an entry of one from the other.
+        let shared = caches.filter(\.isShared)
+        if shared.count > 1 { try await Self.invalidate(tag: tag, in: shared) }
+    }
+
+    private static func invalidate(tag: String, in caches: [any ServedCache]) async throws {
         try await withThrowingTaskGroup(of: Void.self) { group in
-            for cache in self.caches { group.addTask { try await cache.invalidateEverywhere(tag: tag) } }
+            for cache in caches { group.addTask { try await cache.invalidateEverywhere(tag: tag) } }
             try await group.waitForAll()
         }
     }

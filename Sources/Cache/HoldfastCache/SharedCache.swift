@@ -242,6 +242,9 @@ extension SharedCache {
     /// - Throws: ``CacheError`` with a code of the tier when it has to be asked and does not answer, or with code
     ///   ``CacheError/Code/invalidArgument`` at the level ``CacheOptions/Consistency/source``, which needs a loader.
     public func get(_ key: Key, consistency: CacheOptions.Consistency) async throws -> Value? {
+        if let check = PartCheck(self.memory, level: consistency) {
+            await check.dropOutdatedEntries(of: [self.memory.box(key)])
+        }
         if consistency == .memory, let value = self.memory.cachedAtAnyLevel(key) { return value }
         let boxed = self.memory.box(key)
         if consistency == .confirmed { self.memory.observe(key, hash: boxed.hash) }
@@ -265,7 +268,13 @@ extension SharedCache {
             throw CacheError(.invalidArgument, "a read from the source needs a loader; use value(for:options:loader:)")
         }
         if let queued = self.memory.queuedWrite(of: key) { return queued }
-        let lookups = try await self.memory.fetch([key], from: self.tierClient, options: self.options, level: .memory, tags: self.memory.tags(of:))
+        let lookups = try await self.memory.fetch(
+            [key],
+            from: self.tierClient,
+            options: self.options,
+            level: .memory,
+            tags: self.memory.tags(of:)
+        )
         switch lookups.first {
         case .found(let found)? where found.freshness == .fresh: return found.content
         case .unreadable?: return self.memory.reclaim(key)

@@ -43,6 +43,9 @@ struct BatchRead {
         defer { for case (let read, .wait(let load, let caller, _, _)) in self.waits { read.leave(load, as: caller) } }
         let isPrefetch = AccessContext.isPrefetch
         let requirement = self.cache.requirement(isPrefetch ? .memory : self.options.consistency)
+        if !isPrefetch, let check = PartCheck(self.cache, level: self.options.consistency) {
+            try await check.run(for: keys, options: self.options)
+        }
         if requirement.isStrict {
             self.contents = try await ConsistentRead(cache: self.cache, requirement: requirement, options: self.options)
                 .begin(keys, tags: tags)

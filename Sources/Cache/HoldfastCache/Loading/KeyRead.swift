@@ -86,6 +86,9 @@ struct KeyRead: Sendable {
     }
 
     private func readAtLevel() async throws -> BoxedContent {
+        if let check = PartCheck(self.cache, level: self.options.consistency) {
+            try await check.run(for: [self.key], options: self.options)
+        }
         guard self.options.consistency != .memory else { return try await self.readOrLoad() }
         var read = self
         read.requirement = self.cache.requirement(self.options.consistency)
@@ -224,14 +227,18 @@ struct KeyRead: Sendable {
         }
         return cache.access(self.key) { entry, table in
             key.entry = entry.read(at: now, in: &table)
-            if key.entry != nil, !required.isEmpty, case let tags = entry.present?.record.tags?.names ?? [],
-                !tags.cover(required)
-            {
+            let tags = entry.present?.record.tags?.names ?? []
+            let lacksTags = key.entry != nil && !required.isEmpty && !tags.cover(required)
+            if lacksTags {
                 // The next entry keeps the tags of this one, or their readers would replace it in turn.
                 required.formUnion(tags)
-                entry.edit = .remove(.init(.removed, at: now))
-                key.entry = nil
+                // A loader may still ask the source whether a stale value has changed.
+                if key.entry != .stale || key.isShared {
+                    entry.edit = .remove(.init(.removed, at: now))
+                    key.entry = nil
+                }
             }
+            let takesStale = !self.requirement.isStrict && !lacksTags
             let found = key.entry == nil ? nil : entry.present
             if let found, let conflict = self.function?.conflict(with: found.record.entityTag) {
                 return .fail(conflict)
@@ -260,14 +267,14 @@ struct KeyRead: Sendable {
                 guard let load = present else { return .notRunning }
                 if let conflict = self.function?.conflict(with: load.entityTag) { return .fail(conflict) }
                 load.require(required)
-                let stale = keepsStale && !self.requirement.isStrict ? found?.asStale(at: now) : nil
+                let stale = keepsStale && takesStale ? found?.asStale(at: now) : nil
                 let reason = Recheck.joining(load, at: generation, revalidateBelow: key.isTierDown ? 0 : threshold)
                 // A load that the caller finds when it reads again began after its call.
                 let matters = isFirst && !self.isPrefetch && !self.requirement.isStrict
                 return .proceed(.wait(load, caller: load.join(), stale: stale, matters ? reason : nil), nil)
             case .load(let keepsStale):
                 let stale = keepsStale ? found?.asStale(at: now) : nil
-                let fallback = self.requirement.isStrict ? nil : stale
+                let fallback = takesStale ? stale : nil
                 guard let load = begin(in: &table.loads, isBackground: false) else {
                     return self.refusal(stale: fallback)
                 }

@@ -68,6 +68,8 @@ final class LoadOperation: Sendable {
     /// `nil` if each process loads for itself.
     private let loadGuard: LoadGuard?
     private let loaders: LoaderLimit.Share
+    /// Whether the values become parts of another shared value; see ``PartCheck``.
+    private let loadsParts: Bool
     /// The task of the operation.
     private let work = GuardedWork()
     /// The number of loads that have no result, and of those whose steps have not ended.
@@ -87,6 +89,7 @@ final class LoadOperation: Sendable {
     init(for cache: any ErasedCache, requests: [LoadRequest], options: CacheOptions, loader: @escaping Loader) {
         (self.cache, self.requests, self.options) = (cache, requests, options)
         self.loader = loader
+        self.loadsParts = cache.tierClient != nil && PartCheck.isInSharedLoader
         self.awaited = Atomic(requests.count)
         self.running = Atomic(requests.count)
         self.loaders = LoaderLimit.Share(of: cache.service.loaders)
@@ -224,7 +227,7 @@ final class LoadOperation: Sendable {
             items.map(\.name),
             for: purpose,
             by: self.budget,
-            mayUseReplica: isFirst && self.level == .memory && !items.contains { $0.request.isBackground }
+            mayUseReplica: isFirst && self.level == .memory && !self.loadsParts && !items.contains { $0.request.isBackground }
         )
         return zip(items, lookups).compactMap { item, found in
             var item = item

@@ -63,7 +63,8 @@ extension ErasedCache {
         let outer = RunningLoader.reading(self.dependents)
         let purpose: TierReadPurpose = level == .confirmed ? .confirmation : .lookup
         let required = self.requiredTags(of: options)
-        let lookups = zip(keys, await tierClient.lookUp(names, for: purpose, mayUseReplica: level == .memory)).map {
+        let mayUseReplica = level == .memory && !PartCheck.isInSharedLoader
+        let lookups = zip(keys, await tierClient.lookUp(names, for: purpose, mayUseReplica: mayUseReplica)).map {
             tierClient.lookup($1, requiring: required.union(tags($0)))
         }
         for (index, lookup) in lookups.enumerated() {

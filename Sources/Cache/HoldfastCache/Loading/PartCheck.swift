@@ -1,0 +1,61 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCore
+
+/// The step with which a read of a shared cache begins if its value becomes a part of another shared value.
+///
+/// The tier takes the new value as valid against all invalidations from before its load. The memory of this process may
+/// not have got the message of one of them yet. So the tier has to confirm the tagged entries that the loader reads. While
+/// the tier is down, nothing is confirmed, and the new value is not shared either.
+struct PartCheck {
+    /// Whether the current task runs the loader of a shared cache.
+    static var isInSharedLoader: Bool { RunningLoader.current?.cache.isShared == true }
+
+    private let cache: any ErasedCache
+    private let tierClient: TierClient
+
+    /// Creates the step; `nil` if the read needs none.
+    init?(_ cache: any ErasedCache, level: CacheOptions.Consistency) {
+        guard let tierClient = cache.tierClient, level == .memory, Self.isInSharedLoader else { return nil }
+        self.cache = cache
+        self.tierClient = tierClient
+    }
+
+    /// Waits for the loads of missing keys, which may have read the tier before an invalidation.
+    ///
+    /// - Throws: ``CacheError`` with code ``CacheError/Code/recursive``, or `CancellationError`.
+    func awaitEarlierLoads(of keys: [BoxedKey], options: CacheOptions) async throws {
+        let limit = self.cache.now.after(options.softTimeout ?? options.hardTimeout)
+        let requirement = self.cache.requirement(.confirmed)
+        for key in keys where self.cache.access(key, body: { entry, _ in entry.present == nil }) {
+            var read = KeyRead(cache: self.cache, key: key, options: options) { _ in [] }
+            read.requirement = requirement
+            try await read.awaitEarlierLoad(until: limit)
+        }
+    }
+
+    /// Removes the tagged entries from memory that the tier has invalidated or replaced, in one read of the tier.
+    func dropOutdatedEntries(of keys: [BoxedKey]) async {
+        let tagged = keys.filter { key in
+            key.name.utf8.count <= CacheLimits.maximumKey
+                && self.cache.access(key) { entry, _ in entry.present?.record.tags != nil }
+        }
+        guard !tagged.isEmpty, !self.tierClient.tier.isDown else { return }
+        var purpose = TierReadPurpose.lookup
+        // An entry that the tier lacks may be too large for it, so an invalid one has to be told from none.
+        purpose.oldestUsableGeneration = 0
+        let lookups = await self.tierClient.lookUp(tagged.map(\.name), for: purpose, by: TimeoutBudget())
+        for case (let key, .found(let found)) in zip(tagged, lookups) {
+            let version = found.keyState.version
+            self.cache.drop(key, olderThan: found.isInvalidated ? version + 1 : version)
+        }
+    }
+
+    /// Performs both steps.
+    ///
+    /// - Throws: As ``awaitEarlierLoads(of:options:)``.
+    func run(for keys: [BoxedKey], options: CacheOptions) async throws {
+        try await self.awaitEarlierLoads(of: keys, options: options)
+        await self.dropOutdatedEntries(of: keys)
+    }
+}
