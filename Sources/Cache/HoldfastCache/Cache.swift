@@ -38,6 +38,8 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// The caches whose loaders read this one.
     let dependents = DependentCaches()
     let counts = CacheCounts()
+    @usableFromInline
+    let batchSurplus = BatchSurplus()
     let calls: CallMonitor
     /// Scheduled invalidations.
     let plans = InvalidationPlans<Key>()
@@ -284,7 +286,9 @@ extension Cache {
         loader: @escaping Loader
     ) async throws -> Value {
         let hash = Self.hash(key)
-        if case .hit(let value) = self.fastRead(key, hash: hash, at: options?.consistency, tags: options?.tags) { return value }
+        if case .hit(let value) = self.fastRead(key, hash: hash, at: options?.consistency, tags: options?.tags) {
+            return value
+        }
         return try await self.valueOnSlowPath(for: key, hash: hash, options: options, loader: loader)
     }
 
@@ -343,7 +347,9 @@ extension Cache {
         loader: @escaping @Sendable () async throws -> Value
     ) async throws -> Value {
         let hash = Self.hash(key)
-        if case .hit(let value) = self.fastRead(key, hash: hash, at: options?.consistency, tags: options?.tags) { return value }
+        if case .hit(let value) = self.fastRead(key, hash: hash, at: options?.consistency, tags: options?.tags) {
+            return value
+        }
         return try await self.valueOnSlowPath(for: key, hash: hash, options: options) { _ in try await loader() }
     }
 
@@ -393,7 +399,10 @@ extension Cache {
                 others.insert(key)
             }
         }
-        if others.isEmpty { return values }
+        if others.isEmpty {
+            self.batchSurplus.count(hits: values.count)
+            return values
+        }
         try await self.addValues(for: others, to: &values, options: options ?? self.options, tags: tags, loader: loader)
         return values
     }
@@ -409,12 +418,18 @@ extension Cache {
         tags: (Key) -> Set<String>,
         loader: @escaping BatchLoader
     ) async throws {
+        let hits = values.count
+        let loaded = Atomic(0)
+        defer { self.batchSurplus.count(hits: hits, others: keys.count, loaded: loaded.load(ordering: .relaxed)) }
         var read = BatchRead(cache: self, options: options) { running in
             let keys = running.loads.map { $0.key.unboxed(as: Key.self) }
+            loaded.add(keys.count, ordering: .relaxed)
             let values = try await loader(keys, LoadContext(running))
             return keys.map { values[$0].map(self.box(value:)) ?? .notFound }
         }
-        let contents = try await read.contents(of: keys.map { self.box($0) }) { tags($0.unboxed()).union(self.tags(of: $0)) }
+        let contents = try await read.contents(of: keys.map { self.box($0) }) {
+            tags($0.unboxed()).union(self.tags(of: $0))
+        }
         for (key, content) in contents where content.hasValue {
             values.updateValue(try content.get(as: Value.self), forKey: key.unboxed())
         }

@@ -227,7 +227,8 @@ final class LoadOperation: Sendable {
             items.map(\.name),
             for: purpose,
             by: self.budget,
-            mayUseReplica: isFirst && self.level == .memory && !self.loadsParts && !items.contains { $0.request.isBackground }
+            mayUseReplica: isFirst && self.level == .memory && !self.loadsParts
+                && !items.contains { $0.request.isBackground }
         )
         return zip(items, lookups).compactMap { item, found in
             var item = item
@@ -249,7 +250,7 @@ final class LoadOperation: Sendable {
             self.cache.dropUnconfirmed(item.request.key, by: lookup, since: item.generation)
             let result = awaited.map(self.result(of:)) ?? self.result(of: lookup, for: item.request)
             // To find the same again is no further miss.
-            if isFirst || result != nil || lookup.keyState == nil { self.cache.count(lookup, among: items.count) }
+            if isFirst || result != nil || lookup.keyState == nil { self.cache.count(lookup) }
             guard var result else { return item }
             if result.source == .tier {
                 result.generation = item.generation
@@ -269,7 +270,7 @@ final class LoadOperation: Sendable {
         var result = self.result(of: value)
         result.generation = generation
         result.isOutdated = true
-        self.cache.count(.found(value), among: self.requests.count)
+        self.cache.count(.found(value))
         self.end(item.request, with: result)
         return true
     }

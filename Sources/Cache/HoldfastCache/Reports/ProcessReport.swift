@@ -116,6 +116,8 @@ package struct CacheFigures: Codable, Sendable {
         case loadMilliseconds = "load_ms"
         case savedMilliseconds = "saved_ms"
         case costMilliseconds = "cost_ms"
+        case savedBySharingMilliseconds = "saved_by_sharing_ms"
+        case loaderMilliseconds = "loader_ms"
         case tierHits = "tier_hits"
         case tierMisses = "tier_misses"
         case tierFailures = "tier_failures"
@@ -140,6 +142,8 @@ package struct CacheFigures: Codable, Sendable {
         self[.loadMilliseconds] = statistics.loadTimes.total.millisecondsRoundedUp
         self[.savedMilliseconds] = statistics.balance.saved.millisecondsRoundedUp
         self[.costMilliseconds] = statistics.balance.cost.millisecondsRoundedUp
+        self[.savedBySharingMilliseconds] = statistics.balance.savedBySharing.millisecondsRoundedUp
+        self[.loaderMilliseconds] = statistics.balance.loadTime.millisecondsRoundedUp
         (self[.entries], self[.bytes]) = (Int64(statistics.count), Int64(statistics.bytes))
         (self[.pendingWrites], self[.deadLetters]) = (Int64(statistics.pendingWrites), Int64(statistics.deadLetters))
     }
@@ -149,7 +153,13 @@ package struct CacheFigures: Codable, Sendable {
     }
 
     /// Reads an object of numbers; those of later versions are ignored.
-    package init(from decoder: any Decoder) throws { self.numbers = try [String: Int64](from: decoder) }
+    package init(from decoder: any Decoder) throws {
+        self.numbers = try [String: Int64](from: decoder)
+        // Programs of 0.5 report neither, and their advice rests on the other two.
+        guard self.numbers[Name.loaderMilliseconds.rawValue] == nil else { return }
+        self[.loaderMilliseconds] = self[.loadMilliseconds]
+        self[.savedBySharingMilliseconds] = self[.savedMilliseconds]
+    }
 
     /// Writes an object of numbers.
     package func encode(to encoder: any Encoder) throws { try self.numbers.encode(to: encoder) }
@@ -168,8 +178,9 @@ package struct CacheFigures: Codable, Sendable {
         CacheBalance(
             saved: .milliseconds(self[.savedMilliseconds]),
             cost: .milliseconds(self[.costMilliseconds]),
+            savedBySharing: .milliseconds(self[.savedBySharingMilliseconds]),
             loads: UInt64(self[.loads]),
-            loadTime: .milliseconds(self[.loadMilliseconds])
+            loadTime: .milliseconds(self[.loaderMilliseconds])
         )
     }
 

@@ -68,7 +68,7 @@ extension ErasedCache {
             tierClient.lookup($1, requiring: required.union(tags($0)))
         }
         for (index, lookup) in lookups.enumerated() {
-            self.count(lookup, among: keys.count)
+            self.count(lookup)
             if case .unavailable(let error) = lookup { throw error }
             if level == .confirmed, lookup.keyState?.isOfSecondary == true {
                 throw CacheError(
@@ -89,16 +89,14 @@ extension ErasedCache {
     }
 
     /// Counts one of the keys of a read of the tier.
-    func count(_ lookup: TierClient.Lookup, among keys: Int) {
+    func count(_ lookup: TierClient.Lookup) {
         self.counts.withLock { counts in
             switch lookup {
             case .found(let value):
                 counts.tierHits &+= 1
                 guard value.freshness == .fresh else { break }
                 counts.spared.tierHits += 1
-                // Each entry of a batch has the time of all.
-                counts.spared.timeOfTierHits +=
-                    min(.nanoseconds(value.metadata.loadTime), CacheLimits.longestLoad) / keys
+                counts.spared.timeOfTierHits += min(.nanoseconds(value.metadata.loadTime), CacheLimits.longestLoad)
             case .nothing: counts.tierMisses &+= 1
             case .unreadable:
                 counts.tierMisses &+= 1

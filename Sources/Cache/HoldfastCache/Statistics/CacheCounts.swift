@@ -86,6 +86,8 @@ extension Cache {
         statistics.unlockedFills = counts.unlockedFills
         statistics.tierHits = counts.tierHits
         statistics.spared = counts.spared
+        statistics.spared.surplus = self.batchSurplus.all.load(ordering: .relaxed)
+        statistics.spared.surplusOfTier = self.batchSurplus.ofTier.load(ordering: .relaxed)
         statistics.tierMisses = counts.tierMisses
         statistics.tierFailures = counts.tierFailures
         statistics.unreadable = counts.unreadable
@@ -137,7 +139,9 @@ extension ErasedCache {
         let duration = Duration.nanoseconds(self.now - start)
         self.counts.withLock { counts in
             counts.loaderTimes.record(duration)
-            if case .success = result { counts.spared.loaderTime += duration }
+            guard case .success = result else { return }
+            counts.spared.loaderCalls += 1
+            counts.spared.loaderTime += duration
         }
     }
 

@@ -935,7 +935,9 @@ components:
         load_ms: { type: integer }
         saved_ms: { type: integer, description: An estimate of the time of the loads that were not needed. }
         cost_ms: { type: integer, description: The time of the calls of the tier and of the claims. }
-        advice: { type: [string, "null"], description: What to change if the cache costs more than it saves. }
+        saved_by_sharing_ms: { type: integer, description: The part of `saved_ms` that a local cache would not have saved. }
+        loader_ms: { type: integer, description: The time of the calls of loaders; `load_ms` counts a batch for each key. }
+        advice: { type: [string, "null"], description: What to change if sharing costs more than it saves. }
         tier_hits: { type: integer }
         tier_misses: { type: integer }
         tier_failures: { type: integer }

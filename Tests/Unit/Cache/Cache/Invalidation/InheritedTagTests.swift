@@ -333,7 +333,7 @@ struct SharedInheritedTagTests {
         }
     }
 
-    @Test("a page that is made of memory before the message arrives does not stay in the tier")
+    @Test("a page that is made before the message arrives has the new value")
     func beforeMessage() throws {
         try Self.simulate { shared, processes in
             _ = try await processes[0].price()
@@ -345,7 +345,7 @@ struct SharedInheritedTagTests {
             let early = try await processes[0].both()
             try await shared.clock.sleep(for: .seconds(5))
             let late = try await processes[1].both()
-            #expect([early, late] == [["0", "0"], ["1", "1"]])
+            #expect([early, late] == [["1", "1"], ["1", "1"]])
         }
     }
 

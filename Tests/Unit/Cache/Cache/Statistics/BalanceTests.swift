@@ -9,8 +9,8 @@ import Testing
 @Suite("What a cache has saved and cost", .timeLimit(.minutes(15)))
 struct BalanceTests {
     /// Each miss makes two calls of the tier, of 1 ms each.
-    @Test(arguments: [(1, 1, true), (1, 3, false), (50, 0, false)])
-    func `only a cache that makes its callers slower gets advice`(load: Int, hits: Int, isAdvised: Bool) throws {
+    @Test(arguments: [(1, 1, true), (1, 3, true), (50, 0, false)])
+    func `only a cache that is slower than a local one gets advice`(load: Int, hits: Int, isAdvised: Bool) throws {
         try simulate { clock in
             let tier = MemoryCacheTier(clock: clock)
             tier.fault = .delay(.milliseconds(1))

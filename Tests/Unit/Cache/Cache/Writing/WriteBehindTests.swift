@@ -132,7 +132,9 @@ struct WriteBehindTests {
     func deadLetters() throws {
         try simulate { clock in
             let journal = PaperJournal()
-            let written = try Written(clock: clock) { .behind($0, journal: journal) { $0.maximumAttempts = 2 } }
+            let written = try Written(clock: clock) {
+                .behind($0, journal: journal) { $0.isPermanent = { $0 is Failure } }
+            }
             written.source.put("old", for: "a")
             written.source.fail { _ in Failure(number: 7) }
             try await written.run {
@@ -163,8 +165,8 @@ struct WriteBehindTests {
     func deadLettersSurvive() throws {
         try simulate { clock in
             let journal = PaperJournal()
-            let first = try Written(clock: clock) { .behind($0, journal: journal) { $0.maximumAttempts = 1 } }
-            first.source.fail { _ in Failure() }
+            let first = try Written(clock: clock) { .behind($0, journal: journal) }
+            first.source.fail { _ in PermanentWriteFailure("refused") }
             try await first.run {
                 try await first.cache.writeToSource("1", for: "a")
                 try await clock.wait { journal.records.count == 2 }

@@ -42,6 +42,7 @@ private struct Bench {
 }
 
 private let broken = Queue.Outcome.failed(Queue.Failure(error: Failure()))
+private let refused = Queue.Outcome.failed(Queue.Failure(error: Failure(), isPermanent: true))
 
 @Suite("The queue of write-behind")
 struct WriteQueueTests {
@@ -141,9 +142,11 @@ struct WriteQueueTests {
         bench.queue.isDraining = true
         var written: Set<String> = []
         var parked: [DeadLetter<String, String>] = []
-        for _ in 0..<2000 where bench.queue.count > 0 {
+        for _ in 0..<2000 where written.count < 49 || parked.isEmpty {
             let batch = bench.batch()
             if batch.isEmpty {
+                // Attempts count only while the source takes other changes.
+                bench.offer("k0", "2")
                 bench.advance(1)
                 continue
             }
@@ -175,14 +178,11 @@ struct WriteQueueTests {
 
     @Test("the number of dead letters is limited, and further changes are not dropped")
     func boundedLetters() {
-        var bench = Bench {
-            $0.maximumDeadLetters = 2
-            $0.maximumAttempts = 1
-        }
+        var bench = Bench { $0.maximumDeadLetters = 2 }
         for number in 0..<5 { bench.offer("k\(number)", "1") }
         for _ in 0..<200 {
             let batch = bench.batch()
-            if !batch.isEmpty { _ = bench.finish(batch, broken) }
+            if !batch.isEmpty { _ = bench.finish(batch, refused) }
             bench.advance(1)
         }
         #expect(bench.queue.letters.count == 2)
@@ -198,7 +198,7 @@ struct WriteQueueTests {
         for key in ["a", "b"] {
             bench.offer(key, "1")
             bench.advance(20)
-            _ = bench.finish(bench.batch(), broken)
+            _ = bench.finish(bench.batch(), refused)
         }
         #expect(bench.queue.letters.count == 2)
         bench.offer("a", "2")
