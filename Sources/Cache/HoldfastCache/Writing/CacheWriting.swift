@@ -174,7 +174,9 @@ public struct WriteBehindOptions: Sendable {
     ///
     /// 10 by default.
     ///
-    /// The last attempt writes the change alone, so that it does not fail because of another one.
+    /// An attempt counts only if the source has taken another change since the attempt before, or in the same call. So an
+    /// outage makes no dead letters. The last attempt writes the change alone, so that it does not fail because of another
+    /// one.
     public var maximumAttempts: Int? = 10
     /// The shortest pause after a failure, with jitter.
     ///

@@ -30,6 +30,15 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         /// The result is unknown, and the attempt does not count.
         case interrupted
 
+        /// Whether the change of a key of the call was written.
+        func hasWritten(_ key: Key) -> Bool {
+            switch self {
+            case .written: true
+            case .partial(let failures): failures[key] == nil
+            case .failed, .interrupted: false
+            }
+        }
+
         /// The error of a change that was not written.
         var error: (any Error)? {
             switch self {
@@ -55,6 +64,10 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         var version: UInt64
         var offeredAt: Int64
         var attempts = 0
+        /// The failed attempts that count against the change, because the source took others meanwhile.
+        var strikes = 0
+        /// The number of calls with a written change when the last attempt failed; `nil` before that.
+        var successesAtFailure: UInt64?
         /// Whether the next attempt writes the change alone.
         var isAlone = false
         var pauses: RetrySchedule
@@ -90,6 +103,8 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     private var failed = Heap<QueuePosition>()
     private var holders: [UInt64: Key] = [:]
     private var nextTicket: UInt64 = 0
+    /// The number of calls that have written a change.
+    private var successes: UInt64 = 0
     /// The maximum number of changes in the next call.
     private var share: Int
     /// No change is written before this time, because a whole call has failed.
@@ -141,7 +156,9 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             self.counts.coalesced &+= 1
             // The change keeps its position and pause, because the source has just rejected this key.
             (waiting.action, waiting.version) = (action, version)
-            (waiting.attempts, waiting.isAlone) = (0, false)
+            waiting.attempts = 0
+            waiting.strikes = 0
+            waiting.isAlone = false
             item.waiting = waiting
         } else {
             item.waiting = self.pending(action, version: version, now: now)
@@ -207,7 +224,7 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             guard let position = isRetry ? self.failed.min : takesFresh ? self.fresh.min : nil,
                 let key = self.holders[position.ticket], var pending = self.items[key]?.waiting
             else { break }
-            let isAlone = pending.isAlone || self.isLast(pending.attempts + 1)
+            let isAlone = pending.isAlone || self.isLast(pending.strikes + 1)
             if isAlone, !batch.isEmpty { break }
             if isRetry { self.failed.removeMin() } else { self.fresh.removeMin() }
             self.holders[position.ticket] = nil
@@ -222,7 +239,7 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         return batch
     }
 
-    private func isLast(_ attempt: Int) -> Bool { self.options.maximumAttempts.map { attempt >= $0 } ?? false }
+    private func isLast(_ strike: Int) -> Bool { self.options.maximumAttempts.map { strike >= $0 } ?? false }
 
     /// Records the result of a call of the writer.
     ///
@@ -239,6 +256,8 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         using generator: inout some RandomNumberGenerator
     ) -> Verdict {
         var verdict = Verdict()
+        let hasWritten = batch.contains { outcome.hasWritten($0.key) }
+        if hasWritten { self.successes += 1 }
         switch outcome {
         case .written, .partial:
             self.share = min(self.options.maximumBatch, self.share * 2)
@@ -280,7 +299,11 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             }
             var retry = pending
             retry.pauses = pauses
-            let isOver = failure.isPermanent || self.isLast(pending.attempts)
+            // While no change is written, the source may be down, and that is waited out.
+            let isStrike = hasWritten || self.successes > pending.successesAtFailure ?? .max
+            if isStrike { retry.strikes += 1 }
+            retry.successesAtFailure = self.successes
+            let isOver = failure.isPermanent || isStrike && self.isLast(retry.strikes)
             if isOver, isItsOwn {
                 guard self.letters.count >= self.options.maximumDeadLetters else {
                     let letter = Letter(change: change, error: failure.error)
