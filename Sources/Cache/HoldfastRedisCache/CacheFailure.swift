@@ -56,7 +56,10 @@ enum CacheFailure {
 
 extension LockError {
     /// Whether the server answers, and only its replicas or Sentinels do not, so that other calls can go on.
-    package var leavesTierUsable: Bool { self.underlying is ReplicaBacklog || self.underlying is MasterDoubt }
+    package var leavesTierUsable: Bool {
+        self.underlying is ReplicaBacklog || self.underlying is MasterDoubt
+            || (self.underlying as? RedisErrorLine)?.lacksReplicas == true
+    }
 }
 
 /// Runs calls of the Redis client and converts their errors to errors of a cache.

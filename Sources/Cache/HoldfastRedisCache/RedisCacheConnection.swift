@@ -63,6 +63,8 @@ public final class RedisCacheConnection: Sendable {
         // The client tries keys with this prefix to learn whether one server has all.
         configuration.prefix = self.prefix
         configuration.allowsEviction = true
+        // A load would wait for its claim and its write, which the cache can do without.
+        configuration.waitsForMissingReplicas = false
         let loop = MultiThreadedEventLoopGroup.singleton.any()
         let hub = BusHub(loop)
         self.hub = hub

@@ -419,6 +419,7 @@ package final class RedisClient: Sendable {
         from connection: CommandConnection,
         sentAt: NIODeadline
     ) async throws(LockError) -> LockError {
+        if error.lacksReplicas, !self.configuration.waitsForMissingReplicas { throw error.error }
         switch self.servers {
         case .one:
             // The host name may now resolve to another server, which only a new connection can reach.

@@ -71,6 +71,8 @@ public struct RedisConfiguration: Sendable, Hashable {
     ///
     /// See `RedisLockStore.executor`. The store then uses one more connection, for renewals.
     public var offersExecutor = false
+    /// Whether a write that the server refuses for want of replicas is repeated until the timeout.
+    package var waitsForMissingReplicas = true
     /// Whether a caller may wait for a quick reply on its own thread, by polling the socket for up to 0.5 ms.
     ///
     /// This is for a server on the same machine, which answers in less time than it takes to wake other threads. A

@@ -127,6 +127,9 @@ package struct RedisErrorLine: Error, Hashable {
             .passing(if: ["MISCONF", "OOM", "READONLY"].contains(self.kind))
     }
 
+    /// Whether the server refuses writes until more replicas are connected.
+    package var lacksReplicas: Bool { self.kind == "NOREPLICAS" }
+
     /// The error code of the lock scripts for a key with data of another program.
     package static let notALock = "NOTALOCK"
 
