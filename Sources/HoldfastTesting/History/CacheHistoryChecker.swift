@@ -37,6 +37,7 @@ public struct CacheHistoryChecker: Sendable {
         case finishedChange = "confirmed"
         case source
         case lateWrite = "late write"
+        case deadWriter = "dead writer"
         case lostUpdate = "lost update"
         case lostChange = "lost change"
         case refusedChange = "refused change"
@@ -51,6 +52,7 @@ public struct CacheHistoryChecker: Sendable {
             case .finishedChange: (.fresh, "a read has missed a finished change")
             case .source: (.fresh, "a read has missed a state of the source")
             case .lateWrite: (.fresh, "the value of a call that had failed was read after a later change")
+            case .deadWriter: (.fresh, "an older value has outlived a commit of a write-through")
             case .lostUpdate: (.kept, "two updates have replaced the same value")
             case .lostChange: (.kept, "an accepted change is lost")
             case .refusedChange: (.kept, "a refused change has an effect")
@@ -71,7 +73,7 @@ public struct CacheHistoryChecker: Sendable {
         public let events: [CacheHistoryEvent]
         package let cause: Cause
 
-        fileprivate init(_ cause: Cause, events: [CacheHistoryEvent]) {
+        init(_ cause: Cause, events: [CacheHistoryEvent]) {
             (self.rule, self.message) = cause.meaning
             (self.cause, self.events) = (cause, events)
         }
@@ -108,6 +110,8 @@ public struct CacheHistoryChecker: Sendable {
     ///
     /// Without evictions and faults, a read at the level `confirmed` must also see a change that is only queued.
     public var evictions: [ClosedRange<Duration>]?
+    /// The promise for the commits of write-through, whatever becomes of their calls; `nil` if it is not checked.
+    package var commits: CommitRule?
 
     /// Creates a checker.
     ///
@@ -127,6 +131,7 @@ public struct CacheHistoryChecker: Sendable {
         let history = IndexedHistory(events)
         return history.keys.sorted { $0.key < $1.key }.flatMap { _, key in
             self.reads(of: key, in: history) + Self.writes(of: key) + self.updates(of: key)
+                + self.readsAfterCommits(of: key, in: history)
         } + self.reports(in: history)
     }
 
@@ -286,7 +291,9 @@ public struct CacheHistoryChecker: Sendable {
             for (fault, parts) in [(CacheHistoryEvent.Fault.busDown, ["bus"]), (.tierDown, ["tier", "invalidation"])] {
                 guard !parts.contains(where: health.failing.contains), fault == .busDown || hasCalled,
                     let outage = history.faults([fault], of: process, in: time...time).first,
-                    outage.time.lowerBound + self.delay < time, time < outage.time.upperBound
+                    outage.time.lowerBound + self.delay < time, time < outage.time.upperBound,
+                    // A process that has started during an outage may still be waiting for its first connection.
+                    history.faults([.killed], of: process, in: outage.time.lowerBound...time).isEmpty
                 else { continue }
                 violations.append(Violation(.unreported, events: [outage, health.event]))
             }

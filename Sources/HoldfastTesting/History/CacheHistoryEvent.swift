@@ -78,6 +78,8 @@ public struct CacheHistoryEvent: Sendable, Hashable, Codable {
     public var method: Method?
     /// Tags that the value of a read is known to carry.
     public var tags: Set<String>?
+    /// Whether the change that begins is a write-through, whose commit counts even if its call never returns.
+    package var isWriteThrough: Bool?
 
     /// Creates an event.
     public init(_ kind: Kind, process: Int?, time: ClosedRange<Duration>) {

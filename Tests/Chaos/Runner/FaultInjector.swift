@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CacheTestSupport
+import Foundation
 import HoldfastTesting
 
 /// Causes one fault after another, and records what each allows the store to do.
@@ -9,6 +10,7 @@ struct FaultInjector {
         case kill(count: Int)
         case killAtCommit(of: String)
         case pause(count: Int)
+        case killInWrite
         case deployment
         case network(Network)
         case servers(ServerFault)
@@ -21,6 +23,8 @@ struct FaultInjector {
         case deaf = "replies are lost"
         case slow = "messages are slow"
     }
+
+    private static let doomPoll: Duration = .milliseconds(5)
 
     private(set) var count = 0
     /// The times of failovers, on the clock of the cache.
@@ -38,12 +42,27 @@ struct FaultInjector {
 
     private var cache: WorkerOrder { self.workers.slots[0].order.shared }
 
+    private var writesThrough: Bool {
+        self.cache.plan.writing == .through && self.workers.slots[0].order.workloads.contains(.cache)
+            && self.deployment.tier(through: self.deployment.ports) != nil
+    }
+
+    /// Makes a worker stop in its next write-through, and returns whether it has within a few seconds.
+    private func catchInWrite(_ number: Int) async throws -> Bool {
+        let file = self.cache.doomFile(of: number)
+        try Data().write(to: URL(filePath: file))
+        let end = ContinuousClock.now + .seconds(3)
+        while .now < end, FileManager.default.fileExists(atPath: file) { try await Task.sleep(for: Self.doomPoll) }
+        return unlink(file) != 0
+    }
+
     /// Causes faults until a time; each kind has its turn before one is repeated.
     mutating func run(until end: ContinuousClock.Instant) async throws {
         let all: [Fault] =
             [.kill(count: 1), .kill(count: 2), .pause(count: 1), .pause(count: 2), .deployment]
             + (self.deployment.ports.isEmpty ? [] : Network.allCases.map(Fault.network))
             + self.deployment.faults.map(Fault.servers)
+            + Array(repeating: .killInWrite, count: self.writesThrough ? 3 : 0)
         let commits = self.deployment is PostgresDeployment && self.workers.slots[0].order.workloads.contains(.commit)
         let killsAtCommits = commits ? CommitWork.kinds.map(Fault.killAtCommit) : []
         var next: [Fault] = []
@@ -89,6 +108,14 @@ struct FaultInjector {
             try self.workers.start(number)
             try await Task.sleep(for: .milliseconds(500))
             self.record([.killed], of: number, since: start)
+        case .killInWrite:
+            guard try await self.catchInWrite(victims[0]) else { break }
+            let death = self.cache.now
+            self.journal.record(.fault("worker \(victims[0]) is killed in a write-through"))
+            self.workers.kill(victims[0])
+            try self.workers.start(victims[0])
+            try await Task.sleep(for: .milliseconds(500))
+            self.record([.killed], of: victims[0], since: max(start, death - Self.doomPoll * 2))
         case .deployment:
             self.journal.record(.fault("workers \(victims) are replaced in turn"))
             for number in victims {

@@ -33,6 +33,8 @@ package final class CacheSimulation: RowStorage {
         var events: [CacheHistoryEvent] = []
         var rows: [String: SourceRow] = [:]
         var runs: [Int: Run] = [:]
+        /// The processes that die in their next write-through, with the time for which they stay dead.
+        var doomed: [Int: Duration] = [:]
         var faults = 0
         var losses: [ClosedRange<Duration>] = []
         var evictions: [ClosedRange<Duration>] = []
@@ -96,6 +98,7 @@ package final class CacheSimulation: RowStorage {
                 try await self.sleep(.milliseconds(100)...(.seconds(2)))
                 guard self.clock.elapsed < self.plan.lastChange else { break }
                 let fault = self.choose(Fault.allCases.filter { $0 != impossible })
+                if self.plan.writing == .through { self.doomProcess() }
                 try await self.cause(fault)
                 if fault == .lateCommands { group.addTask { try await self.deliverLateCommands() } }
             }
@@ -103,6 +106,7 @@ package final class CacheSimulation: RowStorage {
         let state = self.state.withLock { $0 }
         var checker = CacheHistoryChecker(revalidationInterval: self.plan.revalidationInterval)
         (checker.losses, checker.evictions) = (state.losses, self.plan.expires ? nil : state.evictions)
+        checker.commits = .init(bound: CacheWorkload.commitBound, evictions: state.evictions)
         return CheckedRun(
             "simulated \(self.server), \(self.plan.writing)",
             plan: self.plan,
@@ -186,7 +190,19 @@ package final class CacheSimulation: RowStorage {
         return true
     }
 
+    package func dieIfDoomed(_ process: Int) async throws {
+        guard let downtime = self.state.withLock({ $0.doomed.removeValue(forKey: process) }) else { return }
+        self.state.withLock { $0.runs[process] }?.kill.yield(downtime)
+        try await self.clock.sleep(for: self.plan.end)
+    }
+
     // MARK: - Faults
+
+    private func doomProcess() {
+        let process = self.choose(Array(0..<CacheWorkload.processes))
+        let downtime = self.choose([Duration.milliseconds(1), .milliseconds(500)])
+        self.state.withLock { $0.doomed[process] = downtime }
+    }
 
     private func cause(_ fault: Fault) async throws {
         self.state.withLock { $0.faults += 1 }

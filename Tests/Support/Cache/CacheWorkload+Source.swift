@@ -12,6 +12,8 @@ package struct SourceRow: Sendable, Codable {
     package var isRemoved: Bool
     /// The version of the last `CacheChange`, by which the source ignores older ones.
     package var changeVersion: UInt64 = 0
+    /// Whether the row was changed without the writer of the cache.
+    package var isDirect = false
 
     fileprivate func state(of key: String) -> CacheHistoryEvent.Kind {
         .stored(key: key, version: self.version == 0 ? nil : self.version)
@@ -26,6 +28,8 @@ package protocol RowStorage: Sendable {
     func store(_ row: SourceRow, for key: String) throws
     /// Runs a closure unless another process runs one, and returns whether it did.
     func exclusively(_ body: () throws -> Void) throws -> Bool
+    /// Does not return if a fault waits for a process to die in a write-through.
+    func dieIfDoomed(_ process: Int) async throws
 }
 
 extension RowStorage {
@@ -61,10 +65,36 @@ extension CacheWorkload: CacheWriter {
         return found
     }
 
-    /// Writes changes unless the source has newer ones; fails from time to time, before or after that.
+    /// Commits changes; from time to time it fails or dies, before or after that.
     package func write(_ changes: [CacheChange<String, Int>]) async throws {
         try await self.host.clock.sleep(for: .milliseconds(self.random(20)))
+        let isThrough = self.plan.writing == .through
+        if self.random(12) == 0 {
+            // A removal takes its version from the latest call, so it cannot wait for that.
+            if isThrough, changes[0].action != .remove { self.lateCommits.continuation.yield(changes) }
+            throw SourceFailure()
+        }
+        if isThrough, self.random(4) == 0 { try await self.host.clock.sleep(for: .milliseconds(self.random(500))) }
+        if isThrough, self.random(4) == 0 { try await self.storage.dieIfDoomed(self.host.process) }
+        try await self.commit(changes)
+        if isThrough { try await self.storage.dieIfDoomed(self.host.process) }
         if self.random(12) == 0 { throw SourceFailure() }
+    }
+
+    /// Commits the changes of failed calls a little later, until no further ones come.
+    func keepCommittingLate() async {
+        await withDiscardingTaskGroup { group in
+            for await changes in self.lateCommits.stream {
+                group.addTask {
+                    guard (try? await self.sleep(.zero ... .milliseconds(400))) != nil else { return }
+                    try? await self.commit(changes)
+                }
+            }
+        }
+    }
+
+    /// Writes changes unless the source has newer ones.
+    private func commit(_ changes: [CacheChange<String, Int>]) async throws {
         var rejected: [String: any Error] = [:]
         try await self.withSource {
             for change in changes {
@@ -76,6 +106,7 @@ extension CacheWorkload: CacheWriter {
                 {
                     throw SourceFailure()
                 }
+                if let old, old.isDirect, row.version < old.version || !isNewer { throw SourceFailure() }
                 guard isNewer else { continue }
                 if self.plan.writing == .behind, !row.isRemoved, row.version / 10 % 32 == 0 {
                     self.record(.rejected(key: change.key, version: row.version))
@@ -86,7 +117,6 @@ extension CacheWorkload: CacheWriter {
             }
         }
         guard rejected.isEmpty else { throw PartialWriteFailure(rejected) }
-        if self.random(12) == 0 { throw SourceFailure() }
     }
 
     private func row(of change: CacheChange<String, Int>) -> SourceRow {

@@ -7,7 +7,8 @@ import Synchronization
 
 /// One process that reads and changes shared caches at random in all the ways that there are, and records a history.
 ///
-/// - *Rows* have a source. All processes change each of them, except with write-behind. A row carries a tag of its key,
+/// - *Rows* have a source. All processes change each of them, except with write-behind. Beside write-through, some
+///   changes go directly to the source, as those that `follow` reports do. A row carries a tag of its key,
 ///   and that of a shop, which changes with the version.
 /// - *Hot* rows are read all the time. *Cold* rows are seldom changed and are read from memory only, so that nothing
 ///   repairs a wrong value before it is seen.
@@ -99,6 +100,8 @@ package final class CacheWorkload: Sendable {
     static let coldKeys = (0..<8).map { "c\($0)" }
     static let keys = hotKeys + coldKeys
     static let counterKeys = ["n0", "n1"]
+    /// The `loadLease`, and what a slow load takes beyond the delay of the checker.
+    package static let commitBound = Duration.seconds(3)
     private static let shops = 8
     private static let beat = Duration.milliseconds(500)
 
@@ -107,6 +110,8 @@ package final class CacheWorkload: Sendable {
     let storage: any RowStorage
     /// The version of the last removal that this process has begun for each key; a `CacheChange` does not carry it.
     let removals = Mutex<[String: UInt64]>([:])
+    /// The changes that the source commits after their writer has thrown an error.
+    let lateCommits = AsyncStream<[CacheChange<String, Int>]>.makeStream()
     private let generator: Mutex<SeededGenerator>
     private let lastVersion = Mutex<UInt64>(0)
 
@@ -137,6 +142,7 @@ package final class CacheWorkload: Sendable {
                     group.addTask { try await self.keepSweeping(rows, counters: counters) }
                     group.addTask { try await self.readTierAtEnd(rows) }
                     group.addTask { try await self.keepChanging(rows) }
+                    group.addTask { await self.keepCommittingLate() }
                     group.addTask { try await self.keepBusy(neighbours) }
                     group.addTask { try await self.keepCounting(counters) }
                     group.addTask { try await self.keepWatching(service, rows: rows) }
@@ -289,13 +295,14 @@ package final class CacheWorkload: Sendable {
                 .map(\.element)
         }
         let (hot, cold) = (changeable(Self.hotKeys), changeable(Self.coldKeys))
+        defer { self.lateCommits.continuation.finish() }
         while try await self.nextBeat() {
             let keys = Set((0..<self.random(3)).map { _ in self.choose(self.random(4) == 0 ? cold : hot) })
             try await withThrowingDiscardingTaskGroup { group in
                 for key in keys.sorted() {
                     group.addTask {
                         try await self.stagger()
-                        if self.plan.writing == .aside {
+                        if self.plan.writing == .aside || self.plan.writing == .through && self.random(4) == 0 {
                             try await self.changeDirectly(key, in: rows)
                         } else {
                             await self.write(key, through: rows)
@@ -329,6 +336,8 @@ package final class CacheWorkload: Sendable {
         try await self.withSource {
             let old = try self.storage.row(key)
             row.version = self.nextVersion(above: old?.version ?? 0)
+            row.changeVersion = old?.changeVersion ?? 0
+            row.isDirect = true
             switch announcement {
             case .set where row.isRemoved, .shortSet where row.isRemoved: announcement = .remove
             // An expired value may be served as a stale one.
@@ -377,8 +386,11 @@ package final class CacheWorkload: Sendable {
     /// Changes a row by write-through or write-behind.
     private func write(_ key: String, through rows: Numbers) async {
         let (start, version, isRemoval) = (self.host.now(), self.nextVersion(), self.random(5) == 0)
-        self.record(.changing(key: key, version: version, isRemoval: isRemoval))
-        let outcome = await self.outcome {
+        self.record(.changing(key: key, version: version, isRemoval: isRemoval)) {
+            $0.isWriteThrough = self.plan.writing == .through
+        }
+        let failures = rows.statistics().invalidationFailures
+        var outcome = await self.outcome {
             guard !isRemoval else {
                 self.removals.withLock { $0[key] = version }
                 return try await rows.removeFromSource(key)
@@ -386,6 +398,8 @@ package final class CacheWorkload: Sendable {
             let value = self.random(10) == 0 ? -Int(version) : Int(version)
             try await rows.writeToSource(value, for: key, options: self.options(for: key, version: version, of: rows))
         }
+        // A write-through reports a failure of the tier, and does not throw it.
+        if outcome == .returned, rows.statistics().invalidationFailures > failures { outcome = .failed }
         if let outcome { self.record(.changed(key: key, version: version, outcome), since: start) }
     }
 

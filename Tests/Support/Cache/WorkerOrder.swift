@@ -56,6 +56,14 @@ package struct WorkerOrder: Sendable, Codable, RowStorage {
         return true
     }
 
+    /// The file by which a fault asks a process to stop in its next write-through; the process deletes it.
+    package func doomFile(of process: Int) -> String { "\(self.directory)/doomed-\(process)" }
+
+    /// Stops this process if it has a ``doomFile(of:)``, so that the fault can kill it.
+    package func dieIfDoomed(_ process: Int) {
+        if unlink(self.doomFile(of: process)) == 0 { kill(getpid(), SIGSTOP) }
+    }
+
     /// Adds an event to the history, with one write, so that lines of other processes do not get in between.
     package func record(_ event: CacheHistoryEvent) {
         let file = open("\(self.directory)/history", O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0o600)

@@ -1,0 +1,236 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Holdfast
+import HoldfastCore
+import HoldfastTestSupport
+import HoldfastTesting
+import Testing
+
+@testable import HoldfastCache
+
+@Suite("A write-through leaves no old value behind", .timeLimit(.minutes(15)))
+struct HoldOffTests {
+    /// A writer whose steps a test supplies.
+    private struct Steps: CacheWriter {
+        let steps: @Sendable () async throws -> Void
+
+        func write(_ changes: [CacheChange<String, String>]) async throws { try await self.steps() }
+    }
+
+    /// A source with the row `a`, and a process that reads it without a TTL.
+    private struct Scene: Sendable {
+        let shared: Shared
+        let source = Source()
+        let loads = Counter()
+        let reader: Node
+
+        init(_ clock: ManualClock, hasLocks: Bool) throws {
+            self.shared = Shared(clock: clock)
+            self.reader = try Node(self.shared, hasBus: true, hasLocks: hasLocks) { [source] in
+                $0.writing = .through(source)
+                $0.options.tags = ["t"]
+            }
+            self.source.put("old", for: "a")
+        }
+
+        func writer(_ steps: @escaping @Sendable () async throws -> Void) throws -> Node {
+            try Node(self.shared, hasBus: true, hasLocks: true) { $0.writing = .through(Steps(steps: steps)) }
+        }
+
+        func read(_ level: CacheOptions.Consistency = .memory, in node: Node? = nil) async throws -> String {
+            let cache = (node ?? self.reader).cache
+            return try await cache.value(for: "a", options: cache.options.with { $0.consistency = level }) {
+                self.loads.next()
+                return self.source.rows["a"] ?? "none"
+            }
+        }
+
+        func pass(_ seconds: Double) async throws { try await self.shared.clock.sleep(for: .seconds(seconds)) }
+
+        /// Lets a process die in a write, after its steps; nothing of it reaches the tier from then on.
+        func die(isRemoval: Bool = false, after steps: @escaping @Sendable () async throws -> Void) async throws {
+            let (reached, reach) = AsyncStream<Void>.makeStream()
+            let writer = try self.writer {
+                try await steps()
+                reach.finish()
+                try await self.pass(3600)
+            }
+            await withThrowingTaskGroup(of: Void.self) { group in
+                group.addTask {
+                    try await writer.run {
+                        try await self.pass(0.1)
+                        try await isRemoval
+                            ? writer.cache.removeFromSource("a") : writer.cache.writeToSource("new", for: "a")
+                    }
+                }
+                for await _ in reached {}
+                self.shared.tier.fault = .fail
+                group.cancelAll()
+                while await group.nextResult() != nil {}
+            }
+            self.shared.tier.fault = .none
+        }
+    }
+
+    private func play(hasLocks: Bool = true, _ body: @escaping @Sendable (Scene) async throws -> Void) throws {
+        try simulate { clock in
+            let scene = try Scene(clock, hasLocks: hasLocks)
+            try await scene.reader.run {
+                try await clock.settle()
+                try await body(scene)
+            }
+        }
+    }
+
+    enum Meanwhile: CaseIterable { case nothing, read, readFromSource, remove, expire, tag, all, set, update }
+
+    @Test("a writer that dies after its commit", arguments: Meanwhile.allCases, [true, false])
+    func dies(meanwhile: Meanwhile, isCached: Bool) throws {
+        try self.play(hasLocks: isCached) { scene in
+            if isCached { #expect(try await scene.read() == "old") }
+            try await scene.die(isRemoval: !isCached) {
+                try await scene.pass(0.1)
+                let cache = scene.reader.cache
+                switch meanwhile {
+                case .nothing, .read: break
+                case .readFromSource: _ = try await scene.read(.source)
+                case .remove: try await cache.remove("a")
+                case .expire: try await cache.expire("a")
+                case .tag: try await cache.invalidate(tag: "t")
+                case .all: try await cache.invalidateAll()
+                case .set: try await cache.set("old", for: "a")
+                case .update: try await cache.update("a") { $0 }
+                }
+                if meanwhile != .nothing { #expect(try await scene.read() == "old") }
+                scene.source.put("new", for: "a")
+            }
+            try await scene.pass(5.1)
+            #expect(try await scene.read() == "new")
+            #expect(try await scene.read(.confirmed) == "new")
+            let loads = scene.loads.value
+            try await scene.pass(50)
+            #expect(try await scene.read() == "new")
+            #expect(scene.loads.value == loads)
+        }
+    }
+
+    @Test("a slow writer fails no reader, and its commit may follow its death")
+    func slow() throws {
+        try self.play { scene in
+            try await scene.die {
+                for _ in 0..<400 {
+                    let start = scene.shared.clock.elapsed
+                    #expect(try await scene.read() == "old")
+                    #expect(scene.shared.clock.elapsed - start < .milliseconds(100))
+                    try await scene.pass(0.1)
+                }
+            }
+            #expect(scene.loads.value < 30)
+            try await scene.pass(3)
+            #expect(try await scene.read() == "old")
+            scene.source.put("new", for: "a")
+            try await scene.pass(2.1)
+            #expect(try await scene.read() == "new")
+        }
+    }
+
+    @Test("a commit that arrives after the error of its writer", arguments: [true, false])
+    func lateCommit(isShared: Bool) throws {
+        try self.play { scene in
+            let writer = try scene.writer { throw Failure() }
+            let local =
+                try writer.caches.cache("local") { $0.writing = .through(Steps { throw Failure() }) }
+                as Cache<String, String>
+            func read() async throws -> String {
+                try await isShared ? scene.read() : local.value(for: "a") { scene.source.rows["a"] ?? "none" }
+            }
+            try await writer.run {
+                await #expect(throws: Failure.self) {
+                    try await isShared
+                        ? writer.cache.writeToSource("new", for: "a") : local.writeToSource("new", for: "a")
+                }
+                try await scene.pass(4.5)
+                #expect(try await read() == "old")
+                scene.source.put("new", for: "a")
+                try await scene.pass(0.6)
+                #expect(try await read() == "new")
+            }
+        }
+    }
+
+    @Test("a write that succeeds costs its readers no load, and its value has its whole lifetime")
+    func succeeds() throws {
+        try self.play { scene in
+            #expect(try await scene.read() == "old")
+            let writer = try scene.writer {
+                try await scene.pass(0.5)
+                #expect(try await scene.read() == "old")
+                scene.source.put("new", for: "a")
+            }
+            try await writer.run {
+                try await writer.cache.writeToSource("new", for: "a")
+                try await scene.pass(30)
+            }
+            #expect(try await scene.read() == "new")
+            #expect(scene.loads.value == 1)
+        }
+    }
+
+    @Test("after the commit, a failure of the tier is reported and not thrown")
+    func tierFailsAfterCommit() throws {
+        try self.play { scene in
+            #expect(try await scene.read() == "old")
+            let writer = try scene.writer {
+                scene.source.put("new", for: "a")
+                scene.shared.tier.fault = .fail
+            }
+            try await writer.run {
+                try await writer.cache.writeToSource("new", for: "a")
+                #expect(writer.statistics.invalidationFailures == 1)
+                #expect(try await scene.read(in: writer) == "new")
+            }
+        }
+    }
+
+    @Test("without the tier, lockOutage decides whether the source is changed", arguments: [true, false])
+    func tierIsDown(proceeds: Bool) throws {
+        try self.play { scene in
+            let cache = scene.reader.cache
+            let options = cache.options.with { $0.lockOutage = proceeds ? .proceedLocally : .fail }
+            scene.shared.tier.fault = .fail
+            do {
+                try await cache.writeToSource("new", for: "a", options: options)
+                #expect(proceeds)
+            } catch let error as CacheError {
+                #expect(!proceeds && error.code == .lockUnavailable)
+            }
+            #expect(scene.source.rows["a"] == (proceeds ? "new" : "old"))
+        }
+    }
+
+    @Test(
+        "a local cache does not store a value over a later change",
+        arguments: [Meanwhile.remove, .expire, .tag, .all, .set]
+    )
+    func laterChange(meanwhile: Meanwhile) throws {
+        try simulate { clock in
+            let written = try Written(clock: clock, { .through($0) }, configure: { $0.options.tags = ["t"] })
+            try await written.run {
+                let door = Gate()
+                written.source.wait(at: door)
+                let write = Task.simulated { try await written.cache.writeToSource("written", for: "a") }
+                await door.arrived()
+                switch meanwhile {
+                case .remove: written.cache.remove("a")
+                case .expire: written.cache.expire("a")
+                case .tag: written.cache.invalidate(tag: "t")
+                case .all: written.cache.invalidateAll()
+                default: try written.cache.set("later", for: "a")
+                }
+                door.open()
+                try await write.value
+                #expect(written.cache.cached("a") == nil)
+            }
+        }
+    }
+}
