@@ -25,6 +25,7 @@ ROWS = [
     ("lock", "SQLite", 2_000),
     ("lock", "Redis", 2_000),
     ("hit", "memory", 400_000),
+    ("loading", "memory", 400_000),
     ("batch", "memory", 400_000),
     ("write", "memory", 100_000),
     ("miss", "memory", 10_000),

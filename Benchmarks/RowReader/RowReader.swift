@@ -35,25 +35,24 @@ struct RowReader: Sendable {
         let cache = try holdfast.caches.cache("products", of: Product.self, keyedBy: Int.self) {
             $0.options.timeToLive = .seconds(300)
         }
-        try holdfast.follow(["product"], invalidating: [cache])
-        try await self.measure { id in
-            try await cache.value(for: id, tags: TableTags().row(id, of: "product")) { await self.database.product(id) }
-        }
+        let products = cache.withLoader { id in await self.database.product(id) }
+        try holdfast.follow(table: "product", byPrimaryKeyIn: products)
+        try await self.measure { try await products.value(for: $0) }
     }
 
     private func measureSharedCache(of holdfast: HoldfastService) async throws {
         let cache = try holdfast.caches.sharedCache("products", of: Product.self, keyedBy: Int.self) {
             $0.options.timeToLive = .seconds(300)
         }
+        let products = cache.withLoader { id in await self.database.product(id) }
         if self.workload.way == .redis {
+            products.addTags { TableTags().row($0, of: "product") }
             let feed = try PostgresChangeFeed(PostgresPool(url: self.workload.databaseURL), watching: ["product"])
             try holdfast.follow(feed, invalidating: [cache])
         } else {
-            try holdfast.follow(["product"], invalidating: [cache])
+            try holdfast.follow(table: "product", byPrimaryKeyIn: products)
         }
-        try await self.measure { id in
-            try await cache.value(for: id, tags: TableTags().row(id, of: "product")) { await self.database.product(id) }
-        }
+        try await self.measure { try await products.value(for: $0) }
     }
 
     private func measure(_ read: @escaping Workload.Read) async throws {

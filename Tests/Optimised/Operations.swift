@@ -6,6 +6,8 @@ import HoldfastSystem
 /// The calls whose instructions `make instructions` counts, as the module of a user makes them.
 enum Operations: String {
     case lock, hit, batch, write, miss, cold
+    /// A hit of a cache that has its loader.
+    case loading
     /// Only listens to the bus, for as many seconds.
     case idle
 
@@ -34,6 +36,9 @@ enum Operations: String {
         switch self {
         case .lock: for _ in ids { try await service.locks.withLock("counted") { _ in } }
         case .hit: for id in ids { _ = try await cache.value(for: id % 1000) { Product(id: id) } }
+        case .loading:
+            let loading = cache.withLoader { Product(id: $0) }
+            for id in ids { _ = try await loading.value(for: id % 1000) }
         case .batch:
             // Counted for each key.
             let keys = Array(0..<100)

@@ -10,4 +10,4 @@ struct Source: Sendable {
 
 let database = Source()
 let holdfast: HoldfastService = placeholder()
-let products: SharedCache<Int, Product> = placeholder()
+let products: LoadingCache<Int, Product> = placeholder()

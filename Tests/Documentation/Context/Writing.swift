@@ -9,8 +9,7 @@ struct OrderWriter: CacheWriter {
 }
 
 struct Source: Sendable {
-    func upsert(_ id: Int, _ order: Order, ifOlderThan version: UInt64) async throws {}
-    func delete(_ id: Int, ifOlderThan version: UInt64) async throws {}
+    func upsert(_ id: Int, _ order: Order?, ifOlderThan version: UInt64) async throws {}
 }
 
 let database = Source()

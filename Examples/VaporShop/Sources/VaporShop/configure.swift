@@ -23,15 +23,12 @@ func configure(_ app: Application, databaseURL url: String) async throws {
     // Each replica keeps products in its memory, until a commit changes their row.
     let products = try app.holdfast.caches.cache("products", of: ProductDTO.self, keyedBy: UUID.self) {
         $0.options.timeToLive = .seconds(300)
+    }.withLoader { id in
+        guard let found = try await findProduct(id, on: app.loaderDB) else { throw NotFound() }
+        return found
     }
-    try app.holdfast.follow(["products"], invalidating: [products])
-    let product: @Sendable (UUID) async throws -> ProductDTO = { id in
-        try await products.value(for: id, tags: TableTags().row(id, of: "products")) {
-            guard let found = try await findProduct(id, on: app.loaderDB) else { throw NotFound() }
-            return found
-        }
-    }
-    app.get("products", ":id") { try await product($0.parameters.require("id", as: UUID.self)) }
+    try app.holdfast.follow(table: "products", byPrimaryKeyIn: products)
+    app.get("products", ":id") { try await products.value(for: $0.parameters.require("id", as: UUID.self)) }
 
     // A payment and its response commit together, so a client can repeat it with the same Idempotency-Key.
     let limit = try RateLimit(60, per: .seconds(60), burst: 99)
@@ -41,7 +38,7 @@ func configure(_ app: Application, databaseURL url: String) async throws {
         .post("products", ":id", "payments") { request in
             let id = try request.parameters.require("id", as: UUID.self)
             return try await request.db.transaction(completing: request) { db in
-                try await pay(for: product(id), by: request.account(), on: db)
+                try await pay(for: products.value(for: id), by: request.account(), on: db)
             }
         }
 

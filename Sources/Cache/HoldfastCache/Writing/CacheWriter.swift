@@ -9,7 +9,7 @@
 ///             for change in changes {
 ///                 switch change.action {
 ///                 case .set(let product): try await rows.upsert(change.key, product, ifOlderThan: change.version)
-///                 case .remove: try await rows.delete(change.key, ifOlderThan: change.version)
+///                 case .remove: try await rows.upsert(change.key, nil, ifOlderThan: change.version)
 ///                 }
 ///             }
 ///         }
@@ -18,7 +18,8 @@
 /// ```
 ///
 /// Writes must be idempotent: a change is written again when its response was lost, or when a journal still contains
-/// it. A source that stores the version of each key and ignores older ones also rejects late copies.
+/// it. A source that stores the version of each key and ignores older ones also rejects late copies. It has to keep
+/// the version of a removed key too.
 public protocol CacheWriter<Key, Value>: Sendable {
     /// The type of keys.
     associatedtype Key: Hashable & Sendable

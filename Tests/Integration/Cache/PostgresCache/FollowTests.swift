@@ -39,6 +39,32 @@ struct FollowTests {
         #expect(throws: LockError.self) { try holdfast.follow(["price"], invalidating: [prices]) }
     }
 
+    @Test func `an entry follows the row of its primary key, whichever call has stored it`() async throws {
+        let server = try await SharedServers.postgres.value
+        let schema = "s\(UInt64.random(in: 0 ... .max))"
+        let table = "\(schema).price"
+        var configuration = HoldfastConfiguration()
+        configuration.logsFailures = false
+        let holdfast = try HoldfastService(
+            url: await PostgresRoute.direct.url(schema: schema),
+            configuration: configuration
+        )
+        let cache = try holdfast.caches.cache("prices", of: Int.self, keyedBy: Int.self)
+        let prices = cache.withLoader { $0 }
+        try holdfast.follow(table: table, byPrimaryKeyIn: prices)
+        try await withHoldfast(holdfast) { _ in
+            try await eventually { "\(holdfast.caches.failures[.feed] as Any)".contains("does not watch") }
+            try await server.execute("CREATE TABLE \(table) (id integer PRIMARY KEY)", as: PostgresServer.role)
+            try await eventually { holdfast.caches.failures[.feed] == nil }
+            #expect(try await prices.value(for: 1) == 1)
+            try cache.set(2, for: 2)
+            for id in 1...2 {
+                try await server.execute("INSERT INTO \(table) VALUES (\(id))")
+                try await eventually { cache.cached(id) == nil }
+            }
+        }
+    }
+
     @Test func `another store has no tables`() throws {
         try HoldfastService(postgres: "memory:").follow(["price"], invalidating: [])
         let holdfast = try HoldfastService(url: "sqlite:")

@@ -37,6 +37,18 @@ struct ReplicaTests {
         try await withCacheService(service) { _ in try await body(cache, service, tier) }
     }
 
+    @Test
+    func `a master that refuses writes for want of replicas still serves its values`() async throws {
+        let master = try await RedisServer()
+        try await Self.withCache("\(master.url)?timeout=20s") { cache, _, _ in
+            try await cache.set("stored", for: "k")
+            try master.execute("CONFIG", "SET", "min-replicas-to-write", "1")
+            for key in 0..<5 { #expect(try await cache.value(for: "\(key)") { "loaded" } == "loaded") }
+            cache.memory.remove("k")
+            #expect(try await cache.value(for: "k") { "loaded" } == "stored")
+        }
+    }
+
     // MARK: - Waiting
 
     @Test

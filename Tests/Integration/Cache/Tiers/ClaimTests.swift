@@ -19,7 +19,7 @@ import TierTestSupport
 
 @Suite("The claims of loads on each tier", .timeLimit(.minutes(15)))
 struct ClaimTests {
-    enum Server: String { case memory, file, redis, evictingRedis, postgres, memcached, nats, hazelcast }
+    enum Server: String, CaseIterable { case memory, file, redis, evictingRedis, postgres, memcached, nats, hazelcast }
     enum Locks { case absent, sameServer, otherServer }
 
     /// A service, where its claims are, and how often a miss reads its entry.
@@ -58,7 +58,7 @@ struct ClaimTests {
     private let name = SharedServers.uniqueName()
 
     /// Runs work with a tier, and a lock store on its server if that has one.
-    private func with(_ server: Server, work: (any CacheTier, (any LockStore)?) async throws -> Void) async throws {
+    func with(_ server: Server, work: (any CacheTier, (any LockStore)?) async throws -> Void) async throws {
         switch server {
         case .memory: try await work(MemoryCacheTier(), nil)
         case .file:

@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastTestSupport
+import Testing
+
+@testable import HoldfastCache
+
+@Suite("The hold-off of a write-through on each tier", .timeLimit(.minutes(15)))
+struct HoldOffTests {
+    private struct Writer: CacheWriter {
+        func write(_ changes: [CacheChange<String, String>]) async throws {
+            if changes[0].action == .set("late") { throw CancellationError() }
+        }
+    }
+
+    @Test(arguments: ClaimTests.Server.allCases)
+    func `a value that is loaded after a failed write ends with the hold-off, and a written one has none`(
+        _ server: ClaimTests.Server
+    ) async throws {
+        try await ClaimTests().with(server) { tier, _ in
+            let name = SharedServers.uniqueName()
+            let service = try CacheService(tier: tier)
+            let cache = try service.sharedCache(name, of: String.self, keyedBy: String.self) {
+                $0.loadLease = .seconds(3000)
+                $0.writing = .through(Writer())
+            }
+            func stored() async throws -> Envelope {
+                let payload = try #require(try await tier.read(["k"], in: name).entries[0].payload)
+                return try Envelope(payload, for: "k", in: name, limit: 100)
+            }
+            try await withCacheService(service) { _ in
+                for value in ["first", "second"] { try await cache.writeToSource(value, for: "k") }
+                let written = try await stored()
+                #expect(!written.isNotFound && written.holdOff == 0 && written.freshFor == .max)
+
+                await #expect(throws: CancellationError.self) { try await cache.writeToSource("late", for: "k") }
+                try await cache.invalidateAll()
+                #expect(try await cache.value(for: "k") { "loaded" } == "loaded")
+                let loaded = try await stored()
+                #expect(!loaded.isNotFound && loaded.tags.isEmpty && loaded.keptFor == loaded.holdOff)
+                #expect((Duration.seconds(2000) ... .seconds(3000)).contains(.nanoseconds(loaded.holdOff)))
+            }
+        }
+    }
+}
