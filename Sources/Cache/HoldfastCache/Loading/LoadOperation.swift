@@ -89,7 +89,7 @@ final class LoadOperation: Sendable {
     init(for cache: any ErasedCache, requests: [LoadRequest], options: CacheOptions, loader: @escaping Loader) {
         (self.cache, self.requests, self.options) = (cache, requests, options)
         self.loader = loader
-        self.loadsParts = cache.tierClient != nil && PartCheck.isInSharedLoader
+        self.loadsParts = cache.tierClient != nil && RunningLoader.isOfSharedCache
         self.awaited = Atomic(requests.count)
         self.running = Atomic(requests.count)
         self.loaders = LoaderLimit.Share(of: cache.service.loaders)

@@ -8,15 +8,12 @@ import HoldfastCore
 /// not have got the message of one of them yet. So the tier has to confirm the tagged entries that the loader reads. While
 /// the tier is down, nothing is confirmed, and the new value is not shared either.
 struct PartCheck {
-    /// Whether the current task runs the loader of a shared cache.
-    static var isInSharedLoader: Bool { RunningLoader.current?.cache.isShared == true }
-
     private let cache: any ErasedCache
     private let tierClient: TierClient
 
     /// Creates the step; `nil` if the read needs none.
     init?(_ cache: any ErasedCache, level: CacheOptions.Consistency) {
-        guard let tierClient = cache.tierClient, level == .memory, Self.isInSharedLoader else { return nil }
+        guard let tierClient = cache.tierClient, level == .memory, RunningLoader.isOfSharedCache else { return nil }
         self.cache = cache
         self.tierClient = tierClient
     }

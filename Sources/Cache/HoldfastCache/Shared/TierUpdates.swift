@@ -63,7 +63,7 @@ extension ErasedCache {
         let outer = RunningLoader.reading(self.dependents)
         let purpose: TierReadPurpose = level == .confirmed ? .confirmation : .lookup
         let required = self.requiredTags(of: options)
-        let mayUseReplica = level == .memory && !PartCheck.isInSharedLoader
+        let mayUseReplica = level == .memory && !RunningLoader.isOfSharedCache
         let lookups = zip(keys, await tierClient.lookUp(names, for: purpose, mayUseReplica: mayUseReplica)).map {
             tierClient.lookup($1, requiring: required.union(tags($0)))
         }

@@ -15,6 +15,9 @@ package final class RunningLoader: Sendable {
     @usableFromInline
     static var exists: Bool { self.current != nil }
 
+    /// Whether the current task runs the loader of a shared cache.
+    static var isOfSharedCache: Bool { self.current?.cache.isShared == true }
+
     let cache: any DependentCache
     /// The loads whose keys the loader has got; at least one.
     let loads: [InFlightLoad]
