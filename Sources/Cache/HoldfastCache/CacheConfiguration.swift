@@ -95,8 +95,8 @@ public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sen
     ///
     /// Renewed during the load. When the process dies, another one loads after this time at the latest. 5 s by default.
     ///
-    /// With write-through, it is also how long an old value can stay after its writer has died, and how long after the
-    /// error of a writer its commit may still arrive.
+    /// With write-through, it is also how long an old value can stay after the commit. That commit may arrive up to
+    /// twice this time after the error or the death of its writer.
     public var loadLease: Duration = .seconds(5)
     /// The most invalidated tags that the shared tier keeps apart; 250,000 by default.
     ///

@@ -7,9 +7,6 @@ extension CacheHistoryChecker {
     ///
     /// A commit promises nothing if its process could not reach the tier, or if the tier may have lost the entry.
     package struct CommitRule: Sendable {
-        /// How soon after its start a process may die before its message has left.
-        fileprivate static let sendTime: Duration = .milliseconds(100)
-
         /// The `loadLease` of the cache and its longest load, without ``CacheHistoryChecker/delay``.
         package var bound: Duration
         /// The times in which the tier has dropped entries.
@@ -36,7 +33,6 @@ extension CacheHistoryChecker {
             else { return nil }
             let mayLoseMessage =
                 !history.faults([.busDown, .messagesLost], of: call.process, in: time).isEmpty
-                || !history.faults([.killed], of: call.process, in: start...(start + CommitRule.sendTime)).isEmpty
             let miss = key.reads.first { seen, read in
                 let isFromMemory = read.consistency ?? .memory == .memory
                 let begin = read.time.lowerBound

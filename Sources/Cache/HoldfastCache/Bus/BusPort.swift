@@ -47,6 +47,8 @@ final class BusPort: Sendable {
         var isConnecting = true
         /// The tasks that wait until the bus listens.
         var waiters: [Wakeup] = []
+        /// The tasks that wait for the next attempt to send.
+        var senders: [Wakeup] = []
     }
 
     let bus: any CacheBus
@@ -147,6 +149,27 @@ final class BusPort: Sendable {
         _ = await event.wait(until: self.clock.instant(of: self.clock.now.after(limit)), on: self.clock.sleeper)
     }
 
+    /// Waits until the removals of a cache that are queued now are sent, unless the bus fails or a time passes.
+    func awaitRemovals(of namespace: String, for limit: Duration) async {
+        let queued = self.removalCounts(of: namespace).queued
+        let end = self.clock.instant(of: self.clock.now.after(limit))
+        while self.isListening {
+            let event = Wakeup()
+            let mustWait = self.state.withLock { state in
+                guard state.sendError == nil, state.sent[namespace] ?? 0 < queued else { return false }
+                state.senders.append(event)
+                return true
+            }
+            guard mustWait else { return }
+            if await event.wait(until: end, on: self.clock.sleeper) == .signal { continue }
+            return self.state.withLock { $0.senders.removeAll { $0 === event } }
+        }
+    }
+
+    private func wakeSenders() {
+        for event in self.state.withLock({ exchange(&$0.senders, with: []) }) { event.wake(.signal) }
+    }
+
     /// Waits until all messages are sent, or until a time.
     ///
     /// A bus that fails is waited for only if a change was promised to a caller.
@@ -166,6 +189,7 @@ final class BusPort: Sendable {
             }
             if !messages.isEmpty {
                 await self.send(messages)
+                self.wakeSenders()
             } else {
                 self.progress.wake(.signal)
                 _ = await self.wake.wait()
@@ -191,6 +215,7 @@ final class BusPort: Sendable {
             } catch  where !Task.isCancelled {
                 self.state.withLock { $0.sendError = error }
                 self.progress.wake(.signal)
+                self.wakeSenders()
                 throw error
             }
         }

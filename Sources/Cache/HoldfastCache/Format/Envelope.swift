@@ -219,6 +219,12 @@ package struct Envelope: Sendable, Hashable {
         return bytes[(Self.magic.count + 3)...].prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
     }
 
+    /// Whether an encoded entry stands for a removal.
+    static func isTombstone(_ bytes: [UInt8]) -> Bool {
+        var reader = ByteReader(bytes[...])
+        return (try? Self.readHead(from: &reader))?.0.isTombstone == true
+    }
+
     /// The version of the format; `nil` if it is unknown, or the bytes are not an entry.
     private static func version(of bytes: [UInt8]) -> UInt8? {
         guard bytes.starts(with: Self.magic), bytes.count > Self.magic.count else { return nil }

@@ -744,7 +744,7 @@ final class LoadOperation: Sendable {
         let loadTime = now - load.startedAt
         let lifetime = Lifetime(options, isNegative: isNegative, now: now, loadTime: loadTime)
         let holdOff = keyState.holdOff(at: now)
-        result.lifetime = lifetime.limited(to: holdOff, from: now)
+        result.lifetime = lifetime.limited(to: holdOff.map { min($0, tierClient.loadLease) }, from: now)
         let metadata = EntryMetadata(
             lifetime,
             now: now,
@@ -760,7 +760,7 @@ final class LoadOperation: Sendable {
             var write = try? tierClient.write(
                 encoded: tierClient.encode(content, renewing: renewed),
                 for: item.name,
-                metadata: metadata.holdingOff(for: holdOff),
+                metadata: metadata.holdingOff(for: holdOff, loadLease: tierClient.loadLease),
                 generation: keyState.generation,
                 if: .version(keyState.version)
             )

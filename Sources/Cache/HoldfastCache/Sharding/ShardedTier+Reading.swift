@@ -161,8 +161,9 @@ extension ShardedTier {
                 for (position, entry) in zip(positions, reading.entries) {
                     entries[position] = entry
                     // Bytes that are not an entry of this library are for the cache to judge.
+                    // A removal is valid in every generation, and may carry a hold-off.
                     if let payload = entry.payload, let generation = Envelope.generation(of: payload),
-                        generation < start
+                        generation < start, !Envelope.isTombstone(payload)
                     {
                         entries[position].payload = nil
                     }

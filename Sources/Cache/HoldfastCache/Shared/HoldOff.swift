@@ -2,13 +2,12 @@
 
 import HoldfastCore
 
-/// The time in which a change of the source may still commit, so that no entry of its key may outlive it.
+/// The time in which a change of the source may still commit, so that the values of its key must be short-lived.
 ///
 /// A writer can die between its commit and the change of the cache, and a commit can arrive after its error. So a
-/// write-through first gives the entry of its key a hold-off of ``CacheConfiguration/loadLease``. Nobody waits for it, and
-/// nobody has to end it:
+/// write-through first gives the entry of its key a hold-off. Nobody waits for it, and nobody has to end it:
 ///
-/// 1. An entry with a hold-off ends with it. The next read then loads what the source has.
+/// 1. A value with a hold-off lives for ``CacheConfiguration/loadLease`` at most. The next read loads what the source has.
 /// 2. Whoever replaces an entry passes the rest of its hold-off on. Only the writer drops its own, with the new value.
 /// 3. A removal does not read the entry. In a cache with write-through it therefore begins a whole hold-off.
 ///
@@ -17,9 +16,21 @@ struct HoldOff: Sendable {
     /// The least that is left of a hold-off that has ended during a load, whose value is then only for those who wait.
     fileprivate static let shortest: Duration = .milliseconds(1)
 
-    let duration: Duration
+    /// How many times `loadLease` a commit may arrive after the error or the death of its writer.
+    static let leasesOfLateCommit = 2
+
+    let loadLease: Duration
     /// The id of the codec of the cache.
     let codec: UInt8
+
+    /// The length of a whole hold-off.
+    var duration: Duration { self.loadLease * 4 }
+
+    /// How often a slow writer begins its hold-off anew.
+    ///
+    /// Seldom, because that voids the loads in flight. What is left then covers a late commit, and the round trips and
+    /// coarse clocks of tiers.
+    var renewalInterval: Duration { self.loadLease * 3 / 2 }
 
     /// Begins the hold-off of keys that were removed a moment ago.
     ///
@@ -46,11 +57,12 @@ extension KeyState {
 }
 
 extension EntryMetadata {
-    /// The metadata of the same entry with a hold-off, at whose end the entry ends too.
-    func holdingOff(for duration: Duration?) -> EntryMetadata {
-        guard let limit = duration?.nanoseconds else { return self }
+    /// The metadata of the same entry with a hold-off; the entry ends with that, or after `loadLease`.
+    func holdingOff(for duration: Duration?, loadLease: Duration) -> EntryMetadata {
+        guard let duration else { return self }
+        let limit = min(duration, loadLease).nanoseconds
         var metadata = self
-        metadata.holdOff = limit
+        metadata.holdOff = duration.nanoseconds
         metadata.freshFor = min(self.freshFor, limit)
         metadata.revalidateFor = min(self.revalidateFor, limit)
         metadata.keptFor = min(self.keptFor, limit)

@@ -154,8 +154,11 @@ extension SharedCache {
             self.memory.box(key), self.memory.now, content.boxed(isOptional: self.memory.isOptional)
         )
         let holdOff = seen.holdOff(at: now)
-        let lifetime = Lifetime(options, isNegative: content.isNegative, now: now).limited(to: holdOff, from: now)
-        let metadata = EntryMetadata(lifetime, now: now, tags: options.tags).holdingOff(for: holdOff)
+        let loadLease = self.tierClient.loadLease
+        let lifetime = Lifetime(options, isNegative: content.isNegative, now: now)
+            .limited(to: holdOff.map { min($0, loadLease) }, from: now)
+        let metadata = EntryMetadata(lifetime, now: now, tags: options.tags)
+            .holdingOff(for: holdOff, loadLease: loadLease)
         guard
             let write = try self.tierClient.write(
                 encoded: self.tierClient.encode(content),
@@ -203,7 +206,7 @@ extension SharedCache {
     /// To remove it from the source too, use ``removeFromSource(_:)``.
     ///
     /// Needs one round trip. Loads of the key in progress, in any process, are not stored. In a cache with write-through
-    /// it needs two, and a value that is stored within ``CacheConfiguration/loadLease`` is kept only until then.
+    /// it needs two, and for four times ``CacheConfiguration/loadLease`` each value of the key lives for one such lease.
     ///
     /// - Parameter key: The key.
     /// - Throws: ``CacheError`` with a code of the tier, or `CancellationError`. The service then repeats the removal

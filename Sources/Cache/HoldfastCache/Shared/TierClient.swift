@@ -54,7 +54,7 @@ final class TierClient: Sendable {
         self.retention = TagRetention(of: name, configuration: configuration, in: service)
         self.clock = service.clock
         if case .through? = configuration.writing?.mode {
-            self.holdOff = HoldOff(duration: configuration.loadLease, codec: codec.id)
+            self.holdOff = HoldOff(loadLease: configuration.loadLease, codec: codec.id)
         } else {
             self.holdOff = nil
         }

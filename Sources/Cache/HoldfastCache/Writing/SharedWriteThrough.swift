@@ -30,9 +30,16 @@ struct SharedWriteThrough<Key: CacheKey, Value: Sendable> {
     /// - Returns: The lock of the key; `nil` without one.
     /// - Throws: ``CacheError`` with code ``CacheError/Code/lockUnavailable``, or `CancellationError`.
     mutating func prepare() async throws -> Lease? {
+        let tierClient = self.tierClient
+        let name = self.key.name
+        // The read takes no time beside the lock, and the hold-off is written on the condition that it is still true.
+        async let lookup = tierClient.lookUp(name)
         let lease = try await self.lock()
         do {
-            self.heldOff = try await self.beginHoldOff()
+            self.heldOff = try await self.beginHoldOff(after: lookup)
+            // A message that is only queued would die with this process, and the others would keep the old value.
+            let timeout = tierClient.tier.tier.timeout ?? CacheLimits.longestWait
+            await tierClient.bus?.awaitRemovals(of: tierClient.namespace, for: timeout)
         } catch  where Task.isCancelled || self.options.lockOutage != .proceedLocally {
             await lease?.release()
             try Task.checkCancellation()
@@ -47,49 +54,66 @@ struct SharedWriteThrough<Key: CacheKey, Value: Sendable> {
         return lease
     }
 
+    /// Begins the hold-off of a key anew, for a writer that is slow.
+    static func renewHoldOff(of key: Key, in cache: SharedCache<Key, Value>) async throws {
+        let renewal = SharedWriteThrough(key, in: cache, options: cache.options)
+        defer { renewal.end() }
+        _ = try await renewal.beginHoldOff(after: cache.tierClient.lookUp(key.name))
+    }
+
     /// Stores the state that the source has got; `nil` for a removal.
     ///
     /// If another process has changed the entry meanwhile, only the source knows which value is newer.
     func store(_ value: Value?) async throws {
+        let hasFallback = self.tierClient.tier.traits.hasFallback
         // The tier accepts the write if it has dropped the entry of another writer.
-        guard let seen = self.heldOff,
-            self.watch.admits(seen.version, hasFallback: self.tierClient.tier.traits.hasFallback),
-            try await self.cache.replace(
+        if let seen = self.heldOff, self.watch.admits(seen.version, hasFallback: hasFallback) {
+            let version = try await self.cache.replace(
                 .nothing(seen),
                 of: self.key,
                 with: value,
                 options: self.options,
                 by: self.change
             )
-                != nil
-        else { return try await self.cache.remove(self.key) }
+            if version != nil { return }
+        }
+        try await self.cache.remove(self.key)
     }
 
     func end() { self.tierClient.watches.end(self.watch, of: self.key.name) }
 
-    /// Gives the entry a hold-off; a fresh value stays, so that its readers neither wait nor load.
+    /// Gives the entry a hold-off, or removes it if others keep changing it.
     ///
-    /// - Returns: The state of the key, with the hold-off that earlier writers have left.
-    private func beginHoldOff() async throws -> KeyState? {
-        let key = self.cache.memory.box(self.key)
-        let lookup = await self.tierClient.lookUp(key.name)
+    /// - Returns: The state of the key, with the hold-off that earlier writers have left; `nil` after a removal.
+    private func beginHoldOff(after lookup: TierClient.Lookup) async throws -> KeyState? {
+        if let seen = try await self.writeHoldOff(over: lookup) { return seen }
+        if let seen = try await self.writeHoldOff(over: self.tierClient.lookUp(self.key.name)) { return seen }
+        try await self.cache.beginChange().remove([self.cache.memory.box(self.key)])
+        return nil
+    }
+
+    /// Writes an entry again with a whole hold-off; a fresh value stays, so that its readers neither wait nor load.
+    ///
+    /// - Returns: The state of the key as it was read, with its new version; `nil` if the entry has changed since.
+    private func writeHoldOff(over lookup: TierClient.Lookup) async throws -> KeyState? {
         if case .unavailable(let error) = lookup { throw error }
-        var seen = lookup.keyState ?? .empty
+        guard let holdOff = self.tierClient.holdOff, var seen = lookup.keyState else { return nil }
+        let key = self.cache.memory.box(self.key)
         var next = seen
-        next.holdOffEnd = self.cache.memory.now.after(self.tierClient.loadLease)
+        next.holdOffEnd = self.cache.memory.now.after(holdOff.duration)
         var write = self.tierClient.removal(of: key.name, at: next)
         if case .found(let found) = lookup, found.freshness == .fresh {
+            let metadata = found.metadata.remaining(at: found.age)
             let shortened = try? self.tierClient.write(
                 encoded: found.encoded,
                 for: key.name,
-                metadata: found.metadata.remaining(at: found.age).holdingOff(for: self.tierClient.loadLease),
+                metadata: metadata.holdingOff(for: holdOff.duration, loadLease: holdOff.loadLease),
                 generation: found.generation,
                 if: .version(seen.version)
             )
             write = shortened ?? write
         }
         guard case let version?? = try await self.change.write([.init(key: key, write: write.expendable)]).first else {
-            try await self.cache.beginChange().remove([key])
             return nil
         }
         seen.version = version

@@ -7,14 +7,17 @@ import Synchronization
 /// Changes one key in the source and in the cache.
 ///
 /// Write-behind: the change goes to the queue, and then to the cache. Write-through: the change goes to the source under the
-/// lock of the key, and then to the cache. The cache forgets the key while the writer is slow, after an error that leaves
-/// the source unknown, and when it cannot take the change. A ``HoldOff`` covers the death of the process.
+/// lock of the key, and then to the cache. The cache forgets the key after an error that leaves the source unknown, and when
+/// it cannot take the change. A ``HoldOff`` covers a slow writer, a late commit and the death of the process; a local
+/// cache removes the key after each `loadLease` instead.
 struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let cache: Cache<Key, Value>
     let key: Key
     let action: CacheAction<Value>
     /// Removes the key from the cache.
     let forget: @Sendable () async throws -> Void
+    /// Begins the hold-off of a shared cache anew.
+    var renewHoldOff: @Sendable () async throws -> Void = {}
 
     /// Changes the key, after earlier changes of the same key.
     ///
@@ -56,8 +59,10 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             self.cache.counts.withLock { $0.writeFailures &+= 1 }
             // The source may have the change in spite of the error, or get it later.
             await self.forgetKey()
-            let end = self.cache.now.after(source.holdOff)
-            _ = self.cache.service.timers.schedule(at: end) { [weak cache, key] in cache?.remove(key) }
+            for count in 1...HoldOff.leasesOfLateCommit where self.cache.tierClient == nil {
+                let time = self.cache.now.after(source.loadLease * count)
+                _ = self.cache.service.timers.schedule(at: time) { [weak cache, key] in cache?.remove(key) }
+            }
             await lease?.release()
             throw (error as? PartialWriteFailure<Key>)?.failures[self.key] ?? error
         }
@@ -70,10 +75,14 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         await lease?.release()
     }
 
-    /// Calls the writer, and keeps removing the key while that takes long, because the commit may come at any time.
+    /// Calls the writer, and keeps the values of the key short-lived while that takes long, because the commit may come at any time.
     private func callWriter(of source: SourceAccess<Key, Value>, under lease: Lease?) async throws {
-        let removals = RepeatedJob(every: source.holdOff / 3, in: self.cache.service) { await self.forgetOrReport() }
-        defer { removals.stop() }
+        let holdOff = self.cache.tierClient?.holdOff
+        let renewals = RepeatedJob(every: holdOff?.renewalInterval ?? source.loadLease, in: self.cache.service) {
+            guard holdOff != nil else { return self.cache.remove(self.key) }
+            do { try await self.renewHoldOff() } catch { self.cache.noteTierFailure(error) }
+        }
+        defer { renewals.stop() }
         let token = self.cache.service.writeLocks?.hasLastingTokens == true ? lease?.fencingToken : nil
         let version = source.versions.next(token: token, now: self.cache.now)
         try await source.writer.write([CacheChange(key: self.key, action: self.action, version: version)])
@@ -115,12 +124,12 @@ final class SourceAccess<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let behind: WriteBehind<Key, Value>?
     let versions: ChangeVersions
     let validation: (@Sendable (Value) throws -> Void)?
-    /// How long after its error a write-through may still commit.
-    let holdOff: Duration
+    /// How long an old value may outlive the commit of a write-through.
+    let loadLease: Duration
 
     init?(_ configuration: CacheConfiguration<Key, Value>, name: String, service: CacheService) {
         guard let writing = configuration.writing else { return nil }
-        self.holdOff = configuration.loadLease
+        self.loadLease = configuration.loadLease
         self.writer = writing.writer
         self.versions = ChangeVersions(first: writing.firstVersion)
         self.validation = writing.validation

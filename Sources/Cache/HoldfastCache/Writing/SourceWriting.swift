@@ -10,7 +10,7 @@ extension Cache {
     /// Changes of one key take effect in the order of the calls. Loads of the key in progress are not stored.
     ///
     /// Write-through writes to the source first. After this returns, the source has the value, and the cache has no older
-    /// one. A commit may arrive up to ``CacheConfiguration/loadLease`` after an error of the writer. Write-behind
+    /// one. A commit may arrive up to twice ``CacheConfiguration/loadLease`` after an error of the writer. Write-behind
     /// writes to the journal, if there is one, and to the cache. The source follows soon after; until then reads return
     /// the new value, also after its eviction from memory. A write-behind call waits until the service runs, and for
     /// room in the queue if the options say so.
@@ -169,8 +169,9 @@ extension SharedCache {
     {
         try CacheLimits.check([key.name], in: self.name)
         let action = value.map(CacheAction.set) ?? .remove
-        let write = SourceWrite(cache: self.memory, key: key, action: action) { try await self.remove(key) }
+        var write = SourceWrite(cache: self.memory, key: key, action: action) { try await self.remove(key) }
         guard !self.memory.writesBehind else { return try await write.run(apply: storeQueued) }
+        write.renewHoldOff = { try await SharedWriteThrough.renewHoldOff(of: key, in: self) }
         var through = SharedWriteThrough(key, in: self, options: options)
         defer { through.end() }
         try await write.run {

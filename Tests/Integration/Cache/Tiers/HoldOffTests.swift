@@ -14,14 +14,14 @@ struct HoldOffTests {
     }
 
     @Test(arguments: ClaimTests.Server.allCases)
-    func `a value that is loaded after a failed write ends with the hold-off, and a written one has none`(
+    func `a value that is loaded after a failed write is short-lived, and a written one has none`(
         _ server: ClaimTests.Server
     ) async throws {
         try await ClaimTests().with(server) { tier, _ in
             let name = SharedServers.uniqueName()
             let service = try CacheService(tier: tier)
             let cache = try service.sharedCache(name, of: String.self, keyedBy: String.self) {
-                $0.loadLease = .seconds(3000)
+                $0.loadLease = .seconds(750)
                 $0.writing = .through(Writer())
             }
             func stored() async throws -> Envelope {
@@ -37,7 +37,7 @@ struct HoldOffTests {
                 try await cache.invalidateAll()
                 #expect(try await cache.value(for: "k") { "loaded" } == "loaded")
                 let loaded = try await stored()
-                #expect(!loaded.isNotFound && loaded.tags.isEmpty && loaded.keptFor == loaded.holdOff)
+                #expect(!loaded.isNotFound && loaded.tags.isEmpty && loaded.keptFor == 750_000_000_000)
                 #expect((Duration.seconds(2000) ... .seconds(3000)).contains(.nanoseconds(loaded.holdOff)))
             }
         }

@@ -107,6 +107,8 @@ struct HoldOffTests {
             try await scene.pass(5.1)
             #expect(try await scene.read() == "new")
             #expect(try await scene.read(.confirmed) == "new")
+            try await scene.pass(20)
+            #expect(try await scene.read() == "new")
             let loads = scene.loads.value
             try await scene.pass(50)
             #expect(try await scene.read() == "new")
@@ -125,12 +127,44 @@ struct HoldOffTests {
                     try await scene.pass(0.1)
                 }
             }
-            #expect(scene.loads.value < 30)
-            try await scene.pass(3)
+            #expect(scene.loads.value < 12)
+            try await scene.pass(9.9)
             #expect(try await scene.read() == "old")
             scene.source.put("new", for: "a")
-            try await scene.pass(2.1)
+            try await scene.pass(5.1)
             #expect(try await scene.read() == "new")
+        }
+    }
+
+    @Test("the other processes are told of a write before its writer runs")
+    func toldFirst() throws {
+        try self.play { scene in
+            #expect(try await scene.read() == "old")
+            let writer = try scene.writer {
+                try await scene.pass(0.01)
+                #expect(scene.reader.cache.cached("a") == nil)
+            }
+            try await writer.run {
+                try await scene.pass(0.1)
+                scene.shared.bus.fault = .delay(.milliseconds(300))
+                try await writer.cache.writeToSource("new", for: "a")
+            }
+        }
+    }
+
+    @Test("a tier of several servers keeps the hold-off of a removal")
+    func sharded() throws {
+        try simulate { clock in
+            let tier = try ShardedTier(["a", "b"].map { .init($0, tier: MemoryCacheTier(clock: clock)) }, clock: clock)
+            try await withCacheService(CacheService(tier: tier, clock: clock)) { service in
+                let cache: SharedCache<String, String> = try service.sharedCache("c") {
+                    $0.writing = .through(Steps { throw Failure() })
+                }
+                await #expect(throws: Failure.self) { try await cache.writeToSource("new", for: "a") }
+                #expect(try await cache.value(for: "a") { "old" } == "old")
+                try await clock.sleep(for: .seconds(5.1))
+                #expect(try await cache.value(for: "a") { "new" } == "new")
+            }
         }
     }
 
@@ -149,10 +183,10 @@ struct HoldOffTests {
                     try await isShared
                         ? writer.cache.writeToSource("new", for: "a") : local.writeToSource("new", for: "a")
                 }
-                try await scene.pass(4.5)
+                try await scene.pass(9.5)
                 #expect(try await read() == "old")
                 scene.source.put("new", for: "a")
-                try await scene.pass(0.6)
+                try await scene.pass(5.1)
                 #expect(try await read() == "new")
             }
         }
