@@ -44,14 +44,16 @@ extension HoldfastService {
     /// ```
     ///
     /// Every entry gets the tags of its row, whichever call stores it. A commit that changes the row then invalidates the
-    /// entry, as described for ``follow(_:invalidating:tags:)``. Call it in every process, before the cache is used.
+    /// entry, as with `follow(_:invalidating:tags:)` for a list of tables.
+    ///
+    /// Call it in every process, before the cache is used.
     ///
     /// - Parameters:
     ///   - table: The table in the service's database, written as in SQL.
     ///   - cache: The cache. The description of a key must be the text of its primary key, as for a number, a string or
     ///     a `UUID`.
     ///   - tags: The tags of the database.
-    /// - Throws: As ``follow(_:invalidating:tags:)``.
+    /// - Throws: `LockError` when the service has stopped, or its store is not PostgreSQL.
     public func follow(
         table: String,
         byPrimaryKeyIn cache: some KeyedCache<some CustomStringConvertible & Hashable & Sendable>,
