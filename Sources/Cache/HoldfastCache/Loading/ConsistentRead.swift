@@ -24,12 +24,12 @@ struct ConsistentRead {
     /// - Throws: ``CacheError``, ``FunctionFingerprint/Conflict`` or `CancellationError`.
     func begin(_ keys: [BoxedKey], tags: (BoxedKey) -> Set<String>) async throws -> [BoxedKey: BoxedContent] {
         let known = self.requirement.level == .confirmed ? try await self.confirm(keys, tags: tags) : [:]
-        let limit = self.cache.now.after(self.options.hardTimeout)
-        for key in keys where known[key] == nil {
-            var read = KeyRead(cache: self.cache, key: key, options: self.options) { _ in [] }
-            read.requirement = self.requirement
-            try await read.awaitEarlierLoad(until: limit)
-        }
+        try await self.cache.awaitEarlierLoads(
+            of: keys.filter { known[$0] == nil },
+            unfitFor: self.requirement,
+            options: self.options,
+            until: self.cache.now.after(self.options.hardTimeout)
+        )
         return known
     }
 
@@ -80,5 +80,23 @@ extension Cache {
         let hash = Self.hash(key)
         self.observe(key, hash: hash)
         return self.cachedOnSlowPath(key, hash: hash, revalidateBelow: self.generations.revalidateBelow)
+    }
+}
+
+extension ErasedCache {
+    /// Waits for the loads in progress whose results a strict read cannot use, or until a time.
+    ///
+    /// - Throws: ``CacheError`` with code ``CacheError/Code/recursive``, or `CancellationError`.
+    func awaitEarlierLoads(
+        of keys: [BoxedKey],
+        unfitFor requirement: Requirement,
+        options: CacheOptions,
+        until limit: Int64
+    ) async throws {
+        for key in keys {
+            var read = KeyRead(cache: self, key: key, options: options) { _ in [] }
+            read.requirement = requirement
+            try await read.awaitEarlierLoad(until: limit)
+        }
     }
 }

@@ -744,7 +744,8 @@ final class LoadOperation: Sendable {
         let loadTime = now - load.startedAt
         let lifetime = Lifetime(options, isNegative: isNegative, now: now, loadTime: loadTime)
         let holdOff = keyState.holdOff(at: now)
-        result.lifetime = lifetime.limited(to: holdOff.map { min($0, tierClient.loadLease) }, from: now)
+        let longestLife = HoldOff.longestLife(during: holdOff, loadLease: tierClient.loadLease)
+        result.lifetime = lifetime.limited(to: longestLife, from: now)
         let metadata = EntryMetadata(
             lifetime,
             now: now,

@@ -24,11 +24,8 @@ struct PartCheck {
     func awaitEarlierLoads(of keys: [BoxedKey], options: CacheOptions) async throws {
         let limit = self.cache.now.after(options.softTimeout ?? options.hardTimeout)
         let requirement = self.cache.requirement(.confirmed)
-        for key in keys where self.cache.access(key, body: { entry, _ in entry.present == nil }) {
-            var read = KeyRead(cache: self.cache, key: key, options: options) { _ in [] }
-            read.requirement = requirement
-            try await read.awaitEarlierLoad(until: limit)
-        }
+        let missing = keys.filter { key in self.cache.access(key) { entry, _ in entry.present == nil } }
+        try await self.cache.awaitEarlierLoads(of: missing, unfitFor: requirement, options: options, until: limit)
     }
 
     /// Removes the tagged entries from memory that the tier has invalidated or replaced, in one read of the tier.

@@ -76,6 +76,9 @@ final class GuardedTier: Sendable {
     /// The name of the tier.
     var name: String { self.tier.name }
 
+    /// How long a call of the tier may take.
+    var timeout: Duration { self.tier.timeout ?? CacheLimits.longestWait }
+
     /// The state of the circuit breaker.
     var circuit: CircuitState { self.gate.circuit }
 

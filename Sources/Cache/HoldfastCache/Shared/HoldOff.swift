@@ -32,20 +32,29 @@ struct HoldOff: Sendable {
     /// coarse clocks of tiers.
     var renewalInterval: Duration { self.loadLease * 3 / 2 }
 
-    /// Begins the hold-off of keys that were removed a moment ago.
+    /// Removes keys and begins their hold-off, in one write, so that nothing can happen between the two.
     ///
-    /// - Returns: The new versions; those of the removal where the tier takes no write.
-    func begin(for names: [String], removedAs versions: [UInt64], on route: any TierRoute) async -> [UInt64] {
+    /// - Returns: The versions of the tombstones, in order.
+    func remove(_ names: [String], on route: any TierRoute) async throws -> [UInt64] {
         let namespace = route.namespace
         var envelope = Envelope.tombstone(codec: self.codec)
         envelope.holdOff = self.duration.nanoseconds
-        let writes = names.map { TierWrite(tombstone: envelope, for: $0, in: namespace, if: .always).expendable }
-        guard let replies = try? await route.send(.write, call: { try await $0.write(writes, in: namespace) }) else {
-            return versions
+        let writes = names.map { name in
+            var write = TierWrite(tombstone: envelope, for: name, in: namespace, if: .always)
+            write.tombstoneTTL = CacheLimits.tombstoneTTL
+            return write
         }
-        return zip(replies, versions).map { reply, removed in
-            if case .written(let version) = reply { version } else { removed }
+        return try await route.send(.removal) { try await $0.write(writes, in: namespace) }.map { reply in
+            guard case .written(let version) = reply else {
+                throw CacheError(.tierRefused, "the tier has refused the write of a removal")
+            }
+            return version
         }
+    }
+
+    /// How long a value lives that has the given rest of a hold-off; `nil` without one.
+    static func longestLife(during holdOff: Duration?, loadLease: Duration) -> Duration? {
+        holdOff.map { min($0, loadLease) }
     }
 }
 
@@ -59,8 +68,9 @@ extension KeyState {
 extension EntryMetadata {
     /// The metadata of the same entry with a hold-off; the entry ends with that, or after `loadLease`.
     func holdingOff(for duration: Duration?, loadLease: Duration) -> EntryMetadata {
-        guard let duration else { return self }
-        let limit = min(duration, loadLease).nanoseconds
+        guard let duration, let limit = HoldOff.longestLife(during: duration, loadLease: loadLease)?.nanoseconds else {
+            return self
+        }
         var metadata = self
         metadata.holdOff = duration.nanoseconds
         metadata.freshFor = min(self.freshFor, limit)

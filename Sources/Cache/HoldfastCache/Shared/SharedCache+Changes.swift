@@ -156,7 +156,7 @@ extension SharedCache {
         let holdOff = seen.holdOff(at: now)
         let loadLease = self.tierClient.loadLease
         let lifetime = Lifetime(options, isNegative: content.isNegative, now: now)
-            .limited(to: holdOff.map { min($0, loadLease) }, from: now)
+            .limited(to: HoldOff.longestLife(during: holdOff, loadLease: loadLease), from: now)
         let metadata = EntryMetadata(lifetime, now: now, tags: options.tags)
             .holdingOff(for: holdOff, loadLease: loadLease)
         guard

@@ -115,15 +115,14 @@ struct TierChange {
     func remove(_ keys: [BoxedKey]) async throws -> [UInt64] {
         var versions: [UInt64] = []
         for batch in keys.batches {
-            let (names, namespace) = (batch.map(\.name), self.route.namespace)
             do {
-                var removed = try await self.route.send(.removal) {
-                    try await $0.remove(names, in: namespace, keepFor: CacheLimits.tombstoneTTL)
+                let (removed, refusal) = try await self.sendRemoval(of: batch.map(\.name))
+                for (key, version) in zip(batch, removed) {
+                    let change = self.change(of: key, to: version)
+                    self.commit(change, of: key)
+                    // The recovery begins the hold-off when the tier takes writes again.
+                    if let refusal { self.recovery?.add(change, after: refusal) }
                 }
-                if let holdOff = self.route.holdOff {
-                    removed = await holdOff.begin(for: names, removedAs: removed, on: self.route)
-                }
-                for (key, version) in zip(batch, removed) { self.commit(self.change(of: key, to: version), of: key) }
                 versions += removed
             } catch {
                 for key in keys.dropFirst(versions.count) {
@@ -133,6 +132,25 @@ struct TierChange {
             }
         }
         return versions
+    }
+
+    /// Removes keys from the tier, with their hold-off if the cache has write-through.
+    ///
+    /// - Returns: The versions of the tombstones, and the error with which a full tier has refused the hold-off.
+    private func sendRemoval(of names: [String]) async throws -> (versions: [UInt64], refusal: CacheError?) {
+        var refusal: CacheError?
+        do {
+            if let holdOff = self.route.holdOff { return (try await holdOff.remove(names, on: self.route), nil) }
+        } catch let error as CacheError where error.unconfirmed == nil {
+            // Some tiers report being full as an outage. Only the recovery has the time for a second call then.
+            guard error.code == .tierRefused || self.cache == nil else { throw error }
+            refusal = error
+        }
+        let namespace = self.route.namespace
+        let versions = try await self.route.send(.removal) {
+            try await $0.remove(names, in: namespace, keepFor: CacheLimits.tombstoneTTL)
+        }
+        return (versions, refusal)
     }
 
     /// Invalidates one scope, or a batch of `CacheTier.forEachBatch`.

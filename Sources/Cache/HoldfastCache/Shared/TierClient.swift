@@ -67,7 +67,7 @@ final class TierClient: Sendable {
         )
         self.codec = BoxedCodec(codec, validation: configuration.validation)
         self.packing = ValuePacking(configuration)
-        self.feeds = FeedBacklogs(patience: tier.tier.timeout ?? CacheLimits.longestWait, clock: service.clock)
+        self.feeds = FeedBacklogs(patience: tier.timeout, clock: service.clock)
         (self.maximumValue, self.loadLease) = (configuration.maximumSharedValue, configuration.loadLease)
         self.keyNamed = { name in Key(cacheKey: name).map { BoxedKey($0, hash: Cache<Key, Value>.hash($0), name: name) }
         }

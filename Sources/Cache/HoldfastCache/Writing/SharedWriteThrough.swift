@@ -38,8 +38,7 @@ struct SharedWriteThrough<Key: CacheKey, Value: Sendable> {
         do {
             self.heldOff = try await self.beginHoldOff(after: lookup)
             // A message that is only queued would die with this process, and the others would keep the old value.
-            let timeout = tierClient.tier.tier.timeout ?? CacheLimits.longestWait
-            await tierClient.bus?.awaitRemovals(of: tierClient.namespace, for: timeout)
+            await tierClient.bus?.awaitRemovals(of: tierClient.namespace, for: tierClient.tier.timeout)
         } catch  where Task.isCancelled || self.options.lockOutage != .proceedLocally {
             await lease?.release()
             try Task.checkCancellation()

@@ -90,7 +90,7 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
     /// Removes the key from the cache; for a cancelled caller, in a task of the service, for one timeout at most.
     private func forgetKey() async {
-        guard Task.isCancelled, self.cache.tierClient != nil else { return await self.forgetOrReport() }
+        guard Task.isCancelled, let tierClient = self.cache.tierClient else { return await self.forgetOrReport() }
         self.cache.remove(self.key)
         let ended = Wakeup()
         let isAdded = self.cache.service.tasks.add {
@@ -100,8 +100,7 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         guard isAdded else { return await self.forgetOrReport() }
         guard self.cache.service.isRunning else { return }
         let timers = self.cache.service.timers
-        let limit = self.cache.tierClient?.tier.tier.timeout ?? CacheLimits.longestWait
-        let timer = timers.schedule(at: self.cache.now.after(limit)) { ended.wake(.timer) }
+        let timer = timers.schedule(at: self.cache.now.after(tierClient.tier.timeout)) { ended.wake(.timer) }
         _ = await ended.waitUncancelled()
         timers.cancel(timer)
     }

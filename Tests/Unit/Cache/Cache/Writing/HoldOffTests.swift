@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import CacheTestSupport
 import Holdfast
 import HoldfastCore
 import HoldfastTestSupport
 import HoldfastTesting
+import Synchronization
 import Testing
 
 @testable import HoldfastCache
@@ -164,6 +166,45 @@ struct HoldOffTests {
                 #expect(try await cache.value(for: "a") { "old" } == "old")
                 try await clock.sleep(for: .seconds(5.1))
                 #expect(try await cache.value(for: "a") { "new" } == "new")
+            }
+        }
+    }
+
+    @Test("a removal on a full tier takes effect, and begins its hold-off when there is room")
+    func fullTier() throws {
+        try simulate { clock in
+            let isFull = Atomic(false)
+            var tier = ForwardingTier(inner: MemoryCacheTier(clock: clock))
+            tier.beforeWrite = { _ in
+                if isFull.load(ordering: .relaxed) { throw CacheError(.tierRefused, "the tier is full") }
+            }
+            try await withCacheService(CacheService(tier: tier, clock: clock)) { service in
+                let cache: SharedCache<String, String> = try service.sharedCache("c") {
+                    $0.writing = .through(Steps {})
+                }
+                try await cache.set("removed", for: "a")
+                isFull.store(true, ordering: .relaxed)
+                try await cache.remove("a")
+                #expect(try await tier.read(["a"], in: "c").entries[0].payload == nil)
+                isFull.store(false, ordering: .relaxed)
+                try await clock.sleep(for: .seconds(2))
+                #expect(try await cache.value(for: "a") { "old" } == "old")
+                try await clock.sleep(for: .seconds(5.1))
+                #expect(try await cache.value(for: "a") { "new" } == "new")
+            }
+        }
+    }
+
+    @Test("a thousand readers of a key whose writer has died cause one load for each loadLease")
+    func manyReaders() throws {
+        try self.play { scene in
+            try await scene.die { scene.source.put("new", for: "a") }
+            for round in 1...3 {
+                try await withThrowingDiscardingTaskGroup { group in
+                    for _ in 0..<1000 { group.addTask { () async throws in #expect(try await scene.read() == "new") } }
+                }
+                #expect(scene.loads.value == round)
+                try await scene.pass(5.1)
             }
         }
     }
