@@ -92,7 +92,7 @@ check-examples: ## Run the examples that need no further packages, after `make t
 	@PROGRAMS="$(abspath $(BUILD))/debug" Examples/run
 
 traits: ## Test what needs further packages: macros, Hummingbird, encryption, … (ONLY=macros,…; 15 minutes the first time)
-	@.ci/bootstrap $(LIBRARIES) $(COMPRESSIONS) redis-server postgresql nats-server openssl libfaketime prometheus python3-venv curl nginx-light \
+	@.ci/bootstrap $(LIBRARIES) $(COMPRESSIONS) redis-server postgresql memcached nats-server openssl libfaketime prometheus python3-venv curl nginx-light \
 		libzookeeper-java libslf4j-java openjdk-17-jre-headless
 	@.ci/say "$(TRAITS_BUILD)" "compiling with swift-syntax, hummingbird, swift-crypto and others" "15 minutes"
 	@Tests/Traits/Values/Python/Partners/install
@@ -105,8 +105,8 @@ traits: ## Test what needs further packages: macros, Hummingbird, encryption, �
 
 VAPOR := --scratch-path .build-vapor --traits Vapor --disable-xctest $(UNCHECKED) $(DEBUG)
 
-vapor: ## Test HoldfastVapor and its example with Vapor and Fluent, which nothing else fetches (15 minutes the first time)
-	@.ci/bootstrap $(LIBRARIES) redis-server postgresql
+vapor: ## Test HoldfastVapor and its example with Vapor and Fluent, which nothing else fetches (30 minutes the first time)
+	@.ci/bootstrap $(LIBRARIES) openssl redis-server postgresql
 	@HOLDFAST_TESTS=vapor $(COMPILE) $(SWIFT) test $(VAPOR) --filter HoldfastVaporTests --experimental-maximum-parallelization-width 2
 	@HOLDFAST_TESTS=vapor pg_virtualenv -t sh -c 'TEST_DATABASE_URL="postgres://$$PGUSER:$$PGPASSWORD@127.0.0.1:$$PGPORT/postgres?sslmode=disable" "$$@"' \
 		sh $(SWIFT) test $(VAPOR) --skip-build --filter VaporShopTests

@@ -83,6 +83,7 @@ let package = Package(
         .package(url: "https://github.com/vapor/vapor.git", from: "4.122.0"),
         .package(url: "https://github.com/vapor/fluent.git", from: "4.13.0"),
         .package(url: "https://github.com/vapor/sql-kit.git", from: "3.36.0"),
+        .package(url: "https://github.com/vapor/postgres-nio.git", from: "1.21.0"),
     ],
     swiftLanguageModes: [.v6]
 )
@@ -121,7 +122,8 @@ let hummingbird =
     + use("Logging", from: "swift-log", if: "Hummingbird") + serverMetrics + lifecycle
 let vapor =
     use("Vapor", from: "vapor", if: "Vapor") + use("Fluent", from: "fluent", if: "Vapor")
-    + use("SQLKit", from: "sql-kit", if: "Vapor")
+    + use("SQLKit", from: "sql-kit", if: "Vapor") + use("PostgresNIO", from: "postgres-nio", if: "Vapor")
+    + use("NIOConcurrencyHelpers", from: "swift-nio", if: "Vapor")
 let syntax =
     use("SwiftSyntax", "SwiftParser", "SwiftDiagnostics", "SwiftSyntaxBuilder", from: "swift-syntax", if: "Macros")
     + use("SwiftSyntaxMacros", "SwiftSyntaxMacroExpansion", "SwiftCompilerPlugin", from: "swift-syntax", if: "Macros")
@@ -264,6 +266,10 @@ support("TierTestSupport", in: "Tiers", uses: ["HoldfastTestSupport"] + tiers, e
 support("PostgresTestSupport", in: "Postgres", uses: ["HoldfastTestSupport", "HoldfastPostgres"], exclude: ["SQL"])
 support("ZooKeeperTestSupport", in: "ZooKeeper", uses: ["HoldfastTestSupport", "HoldfastZooKeeper"])
 support("WebTestSupport", in: "Web", uses: ["HoldfastTestSupport", "HoldfastHummingbird"] + web)
+let keyClient =
+    use("AsyncHTTPClient", from: "async-http-client", if: "HTTPClient", "Vapor")
+    + use("NIOCore", "NIOHTTP1", from: "swift-nio", if: "HTTPClient", "Vapor")
+support("KeyTestSupport", in: "Keys", uses: ["CZlib"] + keyClient)
 
 tests("Base/Core", .unit)
 tests("Base/Text", .unit, uses: ["HoldfastMemcachedClient", "HoldfastRedis", "HoldfastZooKeeper"])
@@ -303,7 +309,11 @@ tests("Integrations/Recipes", .integration, uses: ["HoldfastKit", "RedisTestSupp
 tests("Integrations/Macros", .trait, uses: ["HoldfastMacros"])
 tests("Integrations/HTTPClient", .trait, uses: ["HoldfastHTTPClient"])
 let website: Uses = ["WebTestSupport", "HoldfastGRDB", "HoldfastMacros"]
-tests("Integrations/Hummingbird", .trait, uses: website + redis + postgresCache + ["CacheTestSupport"])
+tests(
+    "Integrations/Hummingbird",
+    .trait,
+    uses: website + redis + postgresCache + ["CacheTestSupport", "KeyTestSupport"]
+)
 tests("Server/Access", .unit, uses: ["HoldfastAccess"])
 tests("Server/Audit", .unit, uses: ["HoldfastAudit"])
 tests("Server/Server", .unit, uses: ["HoldfastServer", "HoldfastViews"])
@@ -338,7 +348,7 @@ if kinds.contains("vapor") {
     let driver = use("FluentPostgresDriver", from: "fluent-postgres-driver")
     let shop: Uses = ["HoldfastVapor", "HoldfastVaporCommands", "HoldfastPrometheus"] + vapor + driver
     let uses: Uses = ["VaporShop"] + use("VaporTesting", from: "vapor")
-    let own: Uses = uses + ["PostgresTestSupport"] + use("Queues", "XCTQueues", from: "queues")
+    let own: Uses = uses + ["KeyTestSupport", "PostgresTestSupport"] + use("Queues", "XCTQueues", from: "queues")
     package.targets += [
         .executableTarget(
             name: "VaporShop",
@@ -357,13 +367,15 @@ if kinds.contains("vapor") {
 }
 // `make traits` fetches no Vapor. It compiles the libraries for Vapor against stand-ins, so that `make api` guards them.
 if words("HOLDFAST_TESTS").contains("trait"), !kinds.contains("vapor") {
-    let uses = use("NIOCore", "NIOHTTP1", "NIOPosix", from: "swift-nio") + logging + metrics
+    let uses = use("NIOCore", "NIOConcurrencyHelpers", "NIOHTTP1", "NIOPosix", from: "swift-nio") + logging + metrics
     // By its name alone, SwiftPM would take a stand-in for the package of that name, and fetch it.
-    for (name, uses) in [("Vapor", uses), ("Fluent", [.target(name: "Vapor")]), ("SQLKit", [])] {
+    let standIns = ["Vapor", "Fluent", "SQLKit", "PostgresNIO"]
+    for name in standIns {
+        let uses = name == "Vapor" ? uses : [.target(name: "Vapor")]
         package.targets.append(.target(name: name, dependencies: uses, path: "Tests/Support/Vapor/\(name)"))
     }
     for target in package.targets where target.name.hasPrefix("HoldfastVapor") {
-        target.dependencies += ["Vapor", "Fluent", "SQLKit"].map { .target(name: $0) }
+        target.dependencies += standIns.map { .target(name: $0) }
         target.swiftSettings?.append(.define("Vapor"))
     }
 }

@@ -1,10 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Vapor
+package import HoldfastCore
 package import Vapor
 
 /// A command that opens the store itself, and has to work although that refuses the service.
-package protocol OperatorCommand: AnyAsyncCommand {}
+package protocol OperatorCommand: AnyAsyncCommand {
+    /// Ends the process with the message and the exit code that the command has for an error.
+    func end(after error: LockError) -> Never
+}
 
 /// What the command of this process means for Holdfast.
 extension Application {
@@ -22,9 +26,11 @@ extension Application {
     /// Whether schedules and elections begin at the boot.
     var runsJobs: Bool { !self.asksForHelp && [nil, "serve", "queues"].contains(self.commandName) }
 
-    var runsOperatorCommand: Bool {
-        self.commandName.flatMap { self.asyncCommands.commands[$0] } is any OperatorCommand
+    var operatorCommand: (any OperatorCommand)? {
+        self.commandName.flatMap { self.asyncCommands.commands[$0] } as? any OperatorCommand
     }
+
+    var runsOperatorCommand: Bool { self.operatorCommand != nil }
 
     /// The name of the command, if the user has written it.
     var ownCommand: String? {

@@ -3,6 +3,7 @@
 #if Vapor
 import Fluent
 public import HoldfastCache
+import HoldfastCore
 public import HoldfastSetup
 public import Metrics
 public import Vapor
@@ -65,8 +66,8 @@ extension Application {
         if !self.runsOperatorCommand { try await service.start() }
         service.holdJobs()
         self.storage[HoldfastKey.self] = service
-        // This adds Fluent's hooks and its command first, so that it stops last.
-        _ = self.databases
+        // This also adds Fluent's hooks and its command first, so that it stops last.
+        self.guardDatabases()
         self.lifecycle.use(HoldfastLifecycle(arguments: self.environment.arguments))
         self.environment.arguments.removeAll { $0 == "--auto-migrate" || $0 == "--auto-revert" }
         if let migrate = self.asyncCommands.commands["migrate"] as? MigrateCommand {
@@ -83,14 +84,27 @@ extension Application {
         throws -> HoldfastService
     {
         let url = url ?? HoldfastService.databaseURL(in: Environment.get)
-        return try HoldfastService(postgres: url, logger: self.logger, metrics: metrics, configuration: configuration)
+        do {
+            return try HoldfastService(
+                postgres: url,
+                logger: self.logger,
+                metrics: metrics,
+                configuration: configuration
+            )
+        } catch {
+            if let command = self.operatorCommand, let error = error as? LockError { command.end(after: error) }
+            throw error
+        }
     }
 }
 
 private struct HoldfastLifecycle: LifecycleHandler {
     let arguments: [String]
 
+    func willBoot(_ app: Application) { app.guardDatabases() }
+
     func willBootAsync(_ app: Application) async throws {
+        self.willBoot(app)
         if self.arguments.contains("--auto-revert") { try await app.withMigrationLock { try await app.autoRevert() } }
         if self.arguments.contains("--auto-migrate") { try await app.withMigrationLock { try await app.autoMigrate() } }
     }

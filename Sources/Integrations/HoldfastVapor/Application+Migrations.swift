@@ -18,10 +18,13 @@ extension Application {
     /// If the work prepares or reverts a migration of Fluent, or throws, all replicas
     /// invalidate what they have cached of followed tables.
     ///
+    /// Under `App holdfast` the work is skipped, so that those commands also run while the database refuses the application.
+    ///
     /// - Parameter work: The migration.
     /// - Throws: The error of the work, or `LockError`.
     public func withMigrationLock(_ work: () async throws -> Void) async throws {
-        if self.runsOperatorCommand { try await self.holdfast.start() }
+        guard !self.runsOperatorCommand else { return }
+        self.guardDatabases()
         let hasLock = Mutex(false)
         async let _: Void = self.logWait { hasLock.withLock { $0 } }
         let options = LockOptions(lease: .seconds(60))

@@ -93,6 +93,9 @@ public final class LockService: Sendable {
     /// Makes ``runUntilStopped(endingIf:)`` return, which cancels the work under all locks.
     package func stop() { self.engine.stopRequest.wake(.stopped) }
 
+    /// The lease of locks that do not set their own.
+    package var defaultLease: Duration { self.engine.configuration.lease }
+
     /// The store, for commands that run a service of their own on it.
     package var store: any LockStore { (self.engine.store as? MeasuredStore)?.store ?? self.engine.store }
 

@@ -13,6 +13,15 @@ extension PostgresLockStore: TransactionalStore {
     private static let outsideMessage = "a fence is void outside a transaction"
     private static let repeatMessage = LockError.completedBefore.message
 
+    /// Makes the server end a long statement of this transaction, and with it the fence, when its client has gone.
+    ///
+    /// The setting needs PostgreSQL 14, and Windows refuses it.
+    private static let connectionCheck = """
+        BEGIN PERFORM pg_catalog.set_config('client_connection_check_interval', '250ms', true)
+        WHERE pg_catalog.current_setting('client_connection_check_interval', true) OPERATOR(pg_catalog.=) '0';
+        EXCEPTION WHEN invalid_parameter_value THEN NULL; END;
+        """
+
     package var database: String { self.pool.description }
 
     package func fenceStatement(for grants: [Grant], recording record: CommitRecord?) throws(LockError) -> String {
@@ -24,6 +33,7 @@ extension PostgresLockStore: TransactionalStore {
             BEGIN EXECUTE 'DO ''BEGIN COMMIT; END'''; EXCEPTION WHEN invalid_transaction_termination THEN
             IF reason OPERATOR(pg_catalog.<>) SQLERRM THEN
             RAISE SQLSTATE '25P01' USING MESSAGE = \(Self.text(Self.outsideMessage)); END IF; END;
+            \(Self.connectionCheck)
             \(steps.joined(separator: "\n"))
             END $holdfast$
             """

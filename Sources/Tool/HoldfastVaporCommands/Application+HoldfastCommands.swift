@@ -2,6 +2,7 @@
 
 #if Vapor
 import ArgumentParser
+import HoldfastCore
 import HoldfastStoreCommands
 import HoldfastTerminal
 import HoldfastVapor
@@ -12,7 +13,7 @@ extension Application {
     ///
     /// They work on the store of `app.holdfast`, and end the process with the exit codes of that program. Call the function
     /// before `useHoldfast`, which then starts no service for them. So they also work while the database refuses the
-    /// application; but `configure` cannot use locks or caches then, except through `withMigrationLock`.
+    /// application; but `configure` cannot use locks or caches then, and `withMigrationLock` skips its work.
     public func useHoldfastCommands() { self.asyncCommands.use(HoldfastCommands(), as: "holdfast") }
 }
 
@@ -37,6 +38,8 @@ private struct HoldfastCommands: OperatorCommand {
             Root.end(after: error, in: arguments)
         }
     }
+
+    func end(after error: LockError) -> Never { CommandFailure(error).end() }
 
     /// Vapor takes `--help` out of the arguments.
     func outputHelp(using context: inout CommandContext) {

@@ -6,7 +6,10 @@ import Vapor
 
 // MARK: FluentPostgresDriver and Queues; Tests/Support/Vapor has the other stand-ins
 
-struct PostgresConfiguration: DatabaseConfiguration {}
+struct PostgresConfiguration: DatabaseConfiguration {
+    var middleware: [any AnyModelMiddleware]
+    func makeDriver(for databases: Databases) -> any DatabaseDriver { placeholder() }
+}
 extension DatabaseConfiguration where Self == PostgresConfiguration {
     static func postgres(url: String) throws -> Self { placeholder() }
 }
@@ -26,6 +29,7 @@ struct CreateShop: Migration { let name = "" }
 struct LoginRoutes: RouteCollection { func boot(routes: any RoutesBuilder) {} }
 extension Request { func account() throws -> String { placeholder() } }
 
+func postgres(at url: String) throws -> PostgresConfiguration { placeholder() }
 func findProduct(_ id: UUID, on database: any Database) async throws -> ProductDTO? { nil }
 func pay(for product: ProductDTO, by account: String, on database: any Database) async throws -> Receipt {
     placeholder()

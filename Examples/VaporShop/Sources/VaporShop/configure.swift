@@ -8,12 +8,12 @@ import HoldfastVaporCommands
 import Vapor
 
 func configure(_ app: Application, databaseURL url: String) async throws {
-    try app.databases.use(.postgres(url: url), as: .psql)
-    app.migrations.add(CreateShop())
-
     let metrics = PrometheusMetrics()
     app.useHoldfastCommands()
     try await app.useHoldfast(url: url, metrics: metrics)
+    try app.databases.use(postgres(at: url), as: .psql)
+    app.migrations.add(CreateShop())
+
     app.get("metrics") { metrics.response(to: $0) }
     try app.grouped("health").register(collection: HealthCheck(app.holdfast))
     app.sessions.use(.holdfast)

@@ -34,16 +34,19 @@ import NIOCore
 /// cache's `set`, removal or invalidation does not throw in the handler, and a driver's `set` or `remove` waits for up
 /// to 10 s.
 ///
-/// A body above `maxUploadSize` is compared only by its `Content-Length`. Without that header, the request gets status
-/// 413.
+/// The whole body is read before the lock, up to ``IdempotencyOptions/maximumBody``. An error with a final status is
+/// stored, and thrown again for each repeat.
 ///
 /// Source: draft-ietf-httpapi-idempotency-key-header.
 public struct IdempotencyKey<Context: RequestContext>: RouterMiddleware {
     /// A function that returns the ID of the client that sent a request.
     public typealias Client = @Sendable (Request, Context) throws -> String
+    /// A function that returns a text which is equal for the repeats of a request.
+    public typealias Fingerprint = @Sendable (Request, Context) async throws -> String
 
     private let idempotency: Idempotency
     private let client: Client
+    private var fingerprint: Fingerprint?
 
     /// Creates the middleware.
     ///
@@ -65,10 +68,32 @@ public struct IdempotencyKey<Context: RequestContext>: RouterMiddleware {
         self.client = client
     }
 
+    /// Creates middleware that compares requests by a fingerprint of your own instead of the bytes of their bodies.
+    ///
+    /// Use it if a client can encode one request in several ways, as `JSONEncoder` does after a restart.
+    ///
+    /// - Parameters:
+    ///   - store: The store of responses.
+    ///   - locks: The lock service, which must run together with the server.
+    ///   - options: The requests to handle and the responses to store.
+    ///   - client: Returns the ID of the client; see ``init(_:locks:options:client:)``.
+    ///   - fingerprint: Returns a text that only the repeats of a request have in common. It can read the body. Method,
+    ///     path and query are compared too.
+    public init(
+        _ store: any PersistDriver,
+        locks: LockService,
+        options: IdempotencyOptions = IdempotencyOptions(),
+        client: @escaping Client,
+        fingerprint: @escaping Fingerprint
+    ) {
+        self.init(store, locks: locks, options: options, client: client)
+        self.fingerprint = fingerprint
+    }
+
     /// Handles a request, or returns the stored response to an earlier one.
     ///
     /// - Parameters:
-    ///   - request: The request. Its body is read into memory, unless it is longer than `maxUploadSize`.
+    ///   - request: The request. If it has a key, its body is read into memory.
     ///   - context: The context of the request.
     ///   - next: The next middleware or the handler.
     /// - Returns: The response.
@@ -80,7 +105,13 @@ public struct IdempotencyKey<Context: RequestContext>: RouterMiddleware {
         next: @concurrent (Request, Context) async throws -> Response
     ) async throws -> Response {
         try await NextResponder.lend(next) { next in
-            let exchange = Exchange(request: request, context: context, next: next, findClient: self.client)
+            let exchange = Exchange(
+                request: request,
+                context: context,
+                next: next,
+                findClient: self.client,
+                findFingerprint: self.fingerprint
+            )
             return try await HTTPError.converting { try await self.idempotency.respond(to: exchange) }
         }
     }
@@ -92,6 +123,7 @@ private struct Exchange<Context: RequestContext>: WebExchange {
     let context: Context
     let next: NextResponder<Context>
     let findClient: IdempotencyKey<Context>.Client
+    let findFingerprint: IdempotencyKey<Context>.Fingerprint?
 
     var method: String { self.request.method.rawValue }
     var target: String { self.request.uri.string }
@@ -100,9 +132,13 @@ private struct Exchange<Context: RequestContext>: WebExchange {
     var bodyLimit: Int { self.context.maxUploadSize }
     var logger: Logger { self.context.logger }
 
-    mutating func collectBody() async throws -> ByteBuffer { try await self.request.collectBody(upTo: self.bodyLimit) }
+    mutating func collectBody(upTo limit: Int) async throws -> ByteBuffer? {
+        do { return try await self.request.collectBody(upTo: limit) } catch is NIOTooManyBytesError { return nil }
+    }
 
     func client() throws -> String { try self.findClient(self.request, self.context) }
+
+    func ownFingerprint() async throws -> String? { try await self.findFingerprint?(self.request, self.context) }
 
     func handle(with state: KeyState?) async throws -> Response {
         let leases = state?.leases ?? []
@@ -113,9 +149,26 @@ private struct Exchange<Context: RequestContext>: WebExchange {
         }
     }
 
-    func response(for error: any Error, if isFinal: (HTTPResponse.Status) -> Bool) throws -> Response? {
+    func answer(to error: any Error, if isFinal: (HTTPResponse.Status) -> Bool) throws -> ErrorAnswer<Response>? {
         guard let error = error as? any HTTPResponseError, isFinal(error.status) else { return nil }
-        return try error.response(from: self.request, context: self.context)
+        let response = try error.response(from: self.request, context: self.context)
+        return ErrorAnswer(response: response, reason: (error as? HTTPError)?.body)
+    }
+
+    func error(repeating kept: KeptError) -> any Error {
+        guard kept.reason != nil || kept.body.readableBytes == 0 else { return RepeatedError(kept: kept) }
+        return HTTPError(kept.head.status, headers: kept.fields, message: kept.reason)
+    }
+}
+
+/// Stands for an error of the application's own type, with the response that it has made.
+private struct RepeatedError: HTTPResponseError {
+    let kept: KeptError
+
+    var status: HTTPResponse.Status { self.kept.head.status }
+
+    func response(from request: Request, context: some RequestContext) -> Response {
+        .kept(self.kept.head, body: self.kept.body)
     }
 }
 

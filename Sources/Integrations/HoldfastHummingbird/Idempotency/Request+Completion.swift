@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird
+import Holdfast
 import HoldfastHTTP
 import HoldfastWeb
 public import Hummingbird
@@ -19,8 +20,9 @@ extension Request {
     /// this request and each repeat get the response, even if the handler throws afterwards or its process dies. If not,
     /// a repeat runs the handler again.
     ///
-    /// For a request without a key, the closure is not called. With a store in memory it is not called either, and the
-    /// response is stored when the handler returns.
+    /// The transaction also commits only while the request has the lock of each ``RequestLock``. For a request without a
+    /// key or such a lock, the closure is not called. With a store in memory it is not called either. That store sees no
+    /// rollback, so it keeps the response when the handler has ended.
     ///
     /// - Parameters:
     ///   - response: The response, which must be no stream and no larger than ``IdempotencyOptions/maximumResponse``.
@@ -33,7 +35,13 @@ extension Request {
         -> Response
     {
         try await HTTPError.converting {
-            try await KeyState.complete(KeyState.current, of: self.idempotencyKeys, with: response, by: execute)
+            try await KeyState.complete(
+                KeyState.current,
+                of: self.idempotencyKeys,
+                with: response,
+                under: Lease.allOfRequest,
+                by: execute
+            )
         }
     }
 

@@ -16,7 +16,7 @@ extension Lease {
     /// only if the request holds no other lock.
     @TaskLocal public static var ofRequest: Lease?
     /// The leases of all middlewares of the current request.
-    @TaskLocal private static var allOfRequest: [Lease] = []
+    @TaskLocal static var allOfRequest: [Lease] = []
 
     /// Returns the lease that a ``RequestLock`` holds on a resource for the current request, or `nil` if none does.
     ///

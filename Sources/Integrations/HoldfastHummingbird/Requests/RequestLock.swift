@@ -21,7 +21,8 @@ public import Hummingbird
 ///
 /// The lock is released when the handler returns its response. The body of a streamed response is written after that.
 ///
-/// A slow upload holds the lock while the handler reads its body.
+/// The body of the request is read before the lock, up to `maxUploadSize`. The handler reads the rest of a larger one, and
+/// gets status 408 if the client sends nothing for the time of the lease.
 public struct RequestLock<Context: RequestContext>: RouterMiddleware {
     /// A function that returns the resource to lock for a request, or `nil` if the request needs no lock.
     public typealias Name = @Sendable (Request, Context) throws -> Resource?
@@ -75,10 +76,16 @@ public struct RequestLock<Context: RequestContext>: RouterMiddleware {
         next: @concurrent (Request, Context) async throws -> Response
     ) async throws -> Response {
         guard let name = try self.name(request, context) else { return try await next(request, context) }
+        let stall = self.options.lease ?? self.requests.locks.defaultLease
+        let request = try await Upload.awaitBody(of: request, upTo: context.maxUploadSize, stallingAtMost: stall)
         return try await NextResponder.lend(next) { next in
             try await HTTPError.converting {
                 try await self.requests.respond(under: name, mode: self.mode, options: self.options) { lease in
-                    try await Lease.adding([lease], as: lease) { try await next.respond(to: request, context: context) }
+                    try await Lease.adding([lease], as: lease) {
+                        try await Upload.$isAwaited.withValue(true) {
+                            try await next.respond(to: request, context: context)
+                        }
+                    }
                 }
             }
         }

@@ -127,7 +127,8 @@ public struct HoldfastPersistDriver: PersistDriver {
     ///   - expires: The time after which the value expires. If it is `nil`, the value keeps the expiration time of the
     ///     current one, or expires after ``longestLife`` if the key has no value.
     /// - Throws: `CacheError` with code `conflict` if the value was removed before the call, and it is a session or
-    ///   `expires` is `nil`; `CacheError` if the tier fails or a limit is exceeded; or `EncodingError`.
+    ///   `expires` is `nil`; `CacheError` if the tier fails or a limit is exceeded; or `EncodingError`. A session
+    ///   is saved after its handler, so the response to such an error has no `Retry-After`.
     public func set<Object: Codable & Sendable>(key: String, value: Object, expires: Duration?) async throws {
         try await self.values.set(key: key, value: value, expires: expires)
     }

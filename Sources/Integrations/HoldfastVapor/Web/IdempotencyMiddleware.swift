@@ -19,12 +19,14 @@ public import Vapor
 /// The responses are those of Hummingbird's `IdempotencyKey`. Without `transaction(completing:)`, a response is stored
 /// after the handler, and a crash in between lets a repeat run it again.
 ///
-/// An `AbortError` with a final status, such as 404, is stored as Vapor's default `ErrorMiddleware` writes it. For another
-/// format, add your own after this one. A body above `app.routes.defaultMaxBodySize` is compared only by its
-/// `Content-Length`; without that header, such a request gets 413.
+/// The whole body is read before the lock, up to `IdempotencyOptions.maximumBody`; the limit of the route applies then.
+///
+/// Of an `AbortError` with a final status, such as 404, the status, the reason and the headers are stored, and a repeat
+/// throws them as an `Abort`. If your error middleware needs more than those, add it after this one.
 public struct IdempotencyMiddleware: AsyncMiddleware {
     private let idempotency: Idempotency
     private let client: @Sendable (Request) throws -> String
+    private var fingerprint: (@Sendable (Request) async throws -> String)?
 
     /// Creates the middleware.
     ///
@@ -45,10 +47,39 @@ public struct IdempotencyMiddleware: AsyncMiddleware {
         self.client = client
     }
 
+    /// Creates middleware that compares requests by a fingerprint of your own instead of the bytes of their bodies.
+    ///
+    /// Use it if a client can encode one request in several ways, as `JSONEncoder` does after a restart.
+    ///
+    /// - Parameters:
+    ///   - holdfast: The service, whose store keeps the responses.
+    ///   - name: Separates its keys from those of other middlewares; the same in all replicas.
+    ///   - options: The requests to handle and the responses to store.
+    ///   - client: Returns the ID of the user or the account.
+    ///   - fingerprint: Returns a text that only the repeats of a request have in common. It can decode `content`. Method,
+    ///     path and query are compared too.
+    /// - Throws: `CacheError` with code `invalidArgument` if the name is invalid, or the service has no suitable tier.
+    public init(
+        _ holdfast: HoldfastService,
+        name: String = "idempotency",
+        options: IdempotencyOptions = IdempotencyOptions(),
+        client: @escaping @Sendable (Request) throws -> String,
+        fingerprint: @escaping @Sendable (Request) async throws -> String
+    ) throws {
+        try self.init(holdfast, name: name, options: options, client: client)
+        self.fingerprint = fingerprint
+    }
+
     /// Handles a request, or returns the stored response to an earlier one.
     @concurrent
     public func respond(to request: Request, chainingTo next: any AsyncResponder) async throws -> Response {
-        try await self.idempotency.respond(to: Exchange(request: request, next: next, findClient: self.client))
+        let exchange = Exchange(
+            request: request,
+            next: next,
+            findClient: self.client,
+            findFingerprint: self.fingerprint
+        )
+        return try await self.idempotency.respond(to: exchange)
     }
 }
 
@@ -62,9 +93,18 @@ extension Request {
 
 /// A request of Vapor with the way to its handler.
 private struct Exchange: WebExchange {
+    /// The body that Vapor's default `ErrorMiddleware` writes.
+    private struct ErrorBody: Encodable {
+        let error = true
+        let reason: String
+    }
+
     let request: Request
     let next: any AsyncResponder
     let findClient: @Sendable (Request) throws -> String
+    let findFingerprint: (@Sendable (Request) async throws -> String)?
+    /// The stream from which the body was collected.
+    var stream: BodyStream?
 
     var method: String { self.request.method.rawValue }
     var target: String { self.request.url.string }
@@ -73,22 +113,42 @@ private struct Exchange: WebExchange {
     var bodyLimit: Int { self.request.application.routes.defaultMaxBodySize.value }
     var logger: Logger { self.request.logger }
 
-    func collectBody() async throws -> ByteBuffer {
-        try await self.request.body.collect(max: self.bodyLimit).get() ?? ByteBuffer()
+    mutating func collectBody(upTo limit: Int) async throws -> ByteBuffer? {
+        self.stream = BodyStream(of: self.request)
+        do {
+            // Vapor refuses a stream that reaches its limit, and no body that has arrived in one piece.
+            let body = try await self.request.body.collect(max: limit == .max ? nil : limit + 1).get() ?? ByteBuffer()
+            return body.readableBytes <= limit ? body : nil
+        } catch let abort as any AbortError where abort.status == .payloadTooLarge {
+            return nil
+        }
     }
 
     func client() throws -> String { try self.findClient(self.request) }
 
+    func ownFingerprint() async throws -> String? { try await self.findFingerprint?(self.request) }
+
     func handle(with state: KeyState?) async throws -> Response {
         self.request.storage[Request.KeyStateKey.self] = KeyState.inner(state, within: self.request.keyState)
-        return try await self.next.respond(to: self.request)
+        guard let stream = self.stream else { return try await self.next.respond(to: self.request) }
+        return try await stream.rewound { try await self.next.respond(to: self.request) }
     }
 
-    func response(for error: any Error, if isFinal: (HTTPResponse.Status) -> Bool) async throws -> Response? {
+    func answer(to error: any Error, if isFinal: (HTTPResponse.Status) -> Bool) throws -> ErrorAnswer<Response>? {
         guard let abort = error as? any AbortError, isFinal(HTTPResponse.Status(abort.status)) else { return nil }
-        let failing = BasicResponder { $0.eventLoop.makeFailedFuture(error) }
-        let middleware = ErrorMiddleware.default(environment: self.request.application.environment)
-        return try await middleware.respond(to: self.request, chainingTo: failing).get()
+        var headers = abort.headers
+        headers.replaceOrAdd(name: "Content-Type", value: "application/json; charset=utf-8")
+        let body = ByteBuffer(bytes: try JSONEncoder().encode(ErrorBody(reason: abort.reason)))
+        let response = Response(status: abort.status, headers: headers, body: .init(buffer: body))
+        return ErrorAnswer(response: response, reason: abort.reason)
+    }
+
+    func error(repeating kept: KeptError) -> any Error {
+        Abort(
+            HTTPResponseStatus(statusCode: kept.head.status.code),
+            headers: HTTPHeaders(kept.fields),
+            reason: kept.reason
+        )
     }
 }
 #endif

@@ -40,7 +40,9 @@ private struct HoldfastSessions: AsyncSessionDriver {
     @concurrent
     func createSession(_ data: SessionData, for request: Request) async throws -> SessionID {
         let id = Hex.text(of: (0..<Self.idBytes).map { _ in UInt8.random(in: .min ... .max) })
-        try await self.afterHandler { _ = try await $0.create(key: id, value: data, expires: self.lifetime) }
+        try await ValueStore.afterEffect {
+            _ = try await self.store.get().create(key: id, value: data, expires: self.lifetime)
+        }
         return SessionID(string: id)
     }
 
@@ -58,7 +60,7 @@ private struct HoldfastSessions: AsyncSessionDriver {
     func updateSession(_ id: SessionID, to data: SessionData, for request: Request) async throws -> SessionID {
         guard request.storage[Unchanged.self] != data else { return id }
         do {
-            try await self.afterHandler { try await $0.set(key: id.string, value: data, expires: self.lifetime) }
+            try await self.store.get().set(key: id.string, value: data, expires: self.lifetime)
         } catch let error as CacheError where error.underlying is EndedSession {
             // A logout has overtaken the request. The next one finds no session, and gets a new ID.
         }
@@ -68,14 +70,6 @@ private struct HoldfastSessions: AsyncSessionDriver {
     @concurrent
     func deleteSession(_ id: SessionID, for request: Request) async throws {
         if Self.isOurs(id) { try await self.store.get().remove(key: id.string) }
-    }
-
-    /// Saves a session after its handler has had its effect, so that a failure invites no retry.
-    private func afterHandler(_ write: (ValueStore) async throws -> Void) async throws {
-        do { try await write(self.store.get()) } catch var error as CacheError {
-            error.followsEffect = true
-            throw error
-        }
     }
 
     /// A cookie of another driver, or any other text, is no session.

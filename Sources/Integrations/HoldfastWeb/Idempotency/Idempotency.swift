@@ -6,7 +6,6 @@ package import Holdfast
 import HoldfastCache
 import HoldfastCore
 import HoldfastHTTP
-import NIOCore
 
 /// Handles requests with the same `Idempotency-Key` only once, for the middleware of any framework.
 package struct Idempotency: Sendable {
@@ -28,7 +27,7 @@ package struct Idempotency: Sendable {
 
     /// Handles a request, or returns the stored response to an earlier one.
     ///
-    /// - Throws: The handler's error, or ``Rejection``.
+    /// - Throws: The handler's error, a stored one, or ``Rejection``.
     package func respond<Exchange: WebExchange>(to exchange: Exchange) async throws -> Exchange.Response {
         guard self.options.methods.contains(where: { $0.rawValue == exchange.method }) else {
             return try await exchange.handle(with: .ignored)
@@ -40,35 +39,24 @@ package struct Idempotency: Sendable {
             return try await exchange.handle(with: nil)
         }
         var exchange = exchange
-        let fingerprint = try await Self.fingerprint(of: &exchange)
+        // Before the lock, so that an upload that stalls holds no key.
+        let fingerprint = try await RequestFingerprint(of: &exchange, options: self.options)
         let client = try exchange.client()
         // The length of the client's ID makes the names of the clients `a/b` and `a` differ.
         let plainName = "\(client.utf8.count):\(client)/\(key)"
         let hasPlainName = !(self.store is ValueStore) || plainName.utf8.count <= CacheLimits.maximumKey
         let record = IdempotencyRecord(
-            hashed: .init(
-                key: Credentials.digest(of: [client, key]),
-                fingerprint: Credentials.digest(of: [fingerprint])
-            ),
+            hashed: .init(key: Credentials.digest(of: [client, key]), fingerprint: fingerprint.hashed),
             plain: hasPlainName ? .init(key: plainName, fingerprint: fingerprint) : nil,
             store: self.store,
             options: self.options,
             logger: exchange.logger
         )
-        return try await KeyedRequest(exchange, record: record, locks: self.locks).respond()
-    }
-
-    /// Returns a fingerprint that distinguishes the requests that a client sends with the same key.
-    ///
-    /// It detects mistakes of the client. A short hash is sufficient, because a client that forges a fingerprint only
-    /// gets its own earlier response.
-    ///
-    /// The body is read into memory, unless its `Content-Length` exceeds the limit. Only that length counts then.
-    private static func fingerprint(of exchange: inout some WebExchange) async throws -> String {
-        let line = "\(exchange.method) \(exchange.target)"
-        if let length = exchange.contentLength, length > exchange.bodyLimit { return "\(line) \(length)" }
-        let body = try await exchange.collectBody()
-        return "\(line) \(body.readableBytes) \(Hex.text(of: FNV1a.hash(body.readableBytesView)))"
+        do {
+            return try await KeyedRequest(exchange, record: record, locks: self.locks).respond()
+        } catch let kept as KeptError {
+            throw exchange.error(repeating: kept)
+        }
     }
 }
 #endif

@@ -20,6 +20,11 @@ public struct IdempotencyOptions: Sendable {
     ///
     /// The default is 256 KiB. If the body is larger, repeated requests get status 409.
     public var maximumResponse = 256 << 10
+    /// The maximum size in bytes of the body of a request with a key, which is read into memory before the lock.
+    ///
+    /// A larger request gets status 413. For `nil`, it is 16 MiB, or the framework's default limit if that is higher. The
+    /// limit of a route applies too, but only after the body has been read.
+    public var maximumBody: Int?
     /// The lease of the lock that a request holds, or `nil` for the lease of the lock service.
     ///
     /// If a process crashes while it handles a request, repeated requests get status 409 until the lease expires.

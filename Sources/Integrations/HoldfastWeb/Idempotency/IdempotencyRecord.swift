@@ -5,14 +5,13 @@ import HTTPTypes
 import HoldfastCache
 import HoldfastCore
 import Logging
-import NIOCore
 
 /// What the store has for one idempotency key of one client.
 struct IdempotencyRecord: Sendable {
     /// A key in the store, and the fingerprint of the request in the form that belongs to it.
     struct Name: Sendable {
         let key: String
-        let fingerprint: String
+        let fingerprint: RequestFingerprint
 
         /// The resource that earlier versions lock, whatever their driver is.
         var resource: Resource { Resource(escaping: "idempotency/\(self.key)") }
@@ -88,29 +87,40 @@ struct IdempotencyRecord: Sendable {
     ///
     /// A failure is only logged, because an error would make the client repeat the request.
     ///
-    /// - Returns: The response that the store has instead, if any.
-    func save<Response: WebResponse>(_ head: HTTPResponse, body: ByteBuffer?) async -> Response? {
+    /// - Returns: The response or the error that the store has instead, if any.
+    func save<Response: WebResponse>(_ kept: KeptResponse) async -> Result<Response, KeptError>? {
         let end = ContinuousClock.now + min(self.options.storeRetryTime, .seconds(3600))
         do {
             let isNew = try await RecordedWork.pauses.retrying(
                 while: { ($0 as? CacheError)?.code != .invalidArgument && .now < end },
                 sleep: { try await Task.sleep(for: $0) },
-                { try await self.create(head, body: body) }
+                { try await self.create(kept) }
             )
             // The reply to an earlier attempt was lost, or this process lost the lock and another one handled the
             // request. All clients get the stored response.
-            if !isNew { return try? await self.replay() }
+            if !isNew { return await self.storedInstead() }
         } catch {
             self.logger.error("response to an Idempotency-Key not stored", metadata: ["error": "\(error)"])
             // A store that would let a repeat begin has room for this, which refuses the repeat.
-            _ = try? await self.create(HTTPResponse(status: head.status), body: nil)
+            _ = try? await self.create(
+                KeptResponse(
+                    fingerprint: self.name.fingerprint,
+                    head: HTTPResponse(status: kept.head.status),
+                    body: nil
+                )
+            )
         }
         return nil
     }
 
-    private func create(_ head: HTTPResponse, body: ByteBuffer?) async throws -> Bool {
-        let kept = KeptResponse(fingerprint: self.name.fingerprint, head: head, body: body)
-        return try await self.store.create(key: self.name.key, value: kept, expires: self.options.keptFor)
+    private func storedInstead<Response: WebResponse>() async -> Result<Response, KeptError>? {
+        do { return try await (self.replay() as Response?).map { .success($0) } } catch {
+            return (error as? KeptError).map { .failure($0) }
+        }
+    }
+
+    private func create(_ kept: KeptResponse) async throws -> Bool {
+        try await self.store.create(key: self.name.key, value: kept, expires: self.options.keptFor)
     }
 }
 #endif

@@ -91,51 +91,72 @@ final class KeyedRequest<Exchange: WebExchange>: Sendable {
             return try answer.get()
         }
         if let kept = completion.responseInMemory {
-            let returned = try ending.get()
-            if let other = await self.save(kept.head, body: kept.buffer) { return other }
-            return try await kept.response(preferring: returned)
+            if let other = try await self.save(kept) { return other }
+            return try await completion.response(kept, after: ending)
         }
-        return try await self.keep(self.response(for: ending))
+        switch ending {
+        case .success(let response): return try await self.keep(response)
+        case .failure(let error): return try await self.keep(error: error)
+        }
     }
 
     private static func ending(of work: () async throws -> Response) async -> Result<Response, any Error> {
         do { return .success(try await work()) } catch { return .failure(error) }
     }
 
-    /// Converts a final error into its response.
-    ///
-    /// Other errors of Holdfast may follow the effect, and ask for no repeat.
-    private func response(for ending: Result<Response, any Error>) async throws -> Response {
-        do { return try ending.get() } catch {
-            if let response = try await self.exchange.response(for: error, if: self.options.isFinal) { return response }
-            switch error {
-            case var error as CacheError:
-                error.followsEffect = true
-                throw error
-            case var error as LockError:
-                error.followsEffect = true
-                throw error
-            default: throw error
-            }
-        }
-    }
-
     /// Stores a response for repeated requests if it is final.
     private func keep(_ response: Response) async throws -> Response {
         guard self.options.isFinal(response.head.status) else { return response }
         var response = response
+        return try await self.save(&response, thrown: nil) ?? response
+    }
+
+    /// Stores an error for repeated requests if it is final, and throws it, so that it is answered as without a key.
+    ///
+    /// - Returns: The response that the store has instead.
+    private func keep(error: any Error) async throws -> Response {
+        guard var answer = try self.exchange.answer(to: error, if: self.options.isFinal) else {
+            throw Self.followingEffect(error)
+        }
+        guard let other = try await self.save(&answer.response, thrown: .init(reason: answer.reason)) else {
+            throw error
+        }
+        return other
+    }
+
+    /// Errors of Holdfast may follow the effect of the handler, and so ask for no repeat.
+    private static func followingEffect(_ error: any Error) -> any Error {
+        switch error {
+        case var error as CacheError:
+            error.followsEffect = true
+            return error
+        case var error as LockError:
+            error.followsEffect = true
+            return error
+        default: return error
+        }
+    }
+
+    /// Reads the body of a response, and stores the response.
+    private func save(_ response: inout Response, thrown: KeptResponse.Thrown?) async throws -> Response? {
+        let fingerprint = self.record.name.fingerprint
         let body: ByteBuffer?
         do { body = try await response.collectBody(upTo: self.options.maximumResponse) } catch {
             // The handler has had its effect, whatever becomes of its body.
-            _ = await self.save(response.head, body: nil)
+            _ = try? await self.save(KeptResponse(fingerprint: fingerprint, head: response.head, body: nil))
             throw error
         }
-        return await self.save(response.head, body: body) ?? response
+        return try await self.save(
+            KeptResponse(fingerprint: fingerprint, head: response.head, body: body, thrown: thrown)
+        )
     }
 
-    /// Stores a response even if the request is cancelled, and returns the one that the store has instead.
-    private func save(_ head: HTTPResponse, body: ByteBuffer?) async -> Response? {
-        await self.requests.locks.runUncancelled { () -> Response? in await self.record.save(head, body: body) } ?? nil
+    /// Stores a response even if the request is cancelled, and returns or throws what the store has instead.
+    private func save(_ kept: KeptResponse) async throws -> Response? {
+        let other = await self.requests.locks.runUncancelled { () -> Result<Response, KeptError>? in
+            await self.record.save(kept)
+        }
+        return try other??.get()
     }
 }
 #endif

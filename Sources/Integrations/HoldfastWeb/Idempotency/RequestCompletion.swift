@@ -23,12 +23,13 @@ package enum KeyState: Sendable {
         if case .open? = state { state } else { outer ?? state }
     }
 
-    /// Fences the handler's transaction, and stores a response in it; does nothing for a request without a key.
+    /// Fences the handler's transaction, and stores a response in it if the request has a key.
     ///
     /// - Parameters:
     ///   - state: What the middleware has left for the handler, or `nil` if nothing.
     ///   - keys: The request's headers `Idempotency-Key`.
     ///   - response: The response.
+    ///   - leases: The other locks of the request, which the transaction needs too.
     ///   - execute: Runs a statement in the transaction.
     /// - Returns: The response.
     /// - Throws: As `Lease.fenceAndComplete`.
@@ -36,15 +37,19 @@ package enum KeyState: Sendable {
         _ state: KeyState?,
         of keys: [String],
         with response: Response,
+        under leases: [Lease] = [],
         by execute: (String) async throws -> Void
     ) async throws -> Response {
-        if case .open(let completion)? = state { return try await completion.send(response, by: execute) }
+        if case .open(let completion)? = state {
+            return try await completion.send(response, under: leases, by: execute)
+        }
         guard try state != nil || IdempotencyKeyField.key(among: keys) == nil else {
             throw LockError(
                 .invalidArgument,
                 "the request has an Idempotency-Key, but this task is not behind the middleware for it"
             )
         }
+        try await Lease.fence(asFarAsPossible: leases, by: execute)
         return response
     }
 
@@ -83,7 +88,11 @@ package final class RequestCompletion: Sendable {
 
     fileprivate func noteRollback() { self.unsent.withLock { $0 = nil } }
 
-    fileprivate func send<Response: WebResponse>(_ response: Response, by execute: (String) async throws -> Void)
+    fileprivate func send<Response: WebResponse>(
+        _ response: Response,
+        under others: [Lease],
+        by execute: (String) async throws -> Void
+    )
         async throws -> Response
     {
         var response = response
@@ -103,7 +112,7 @@ package final class RequestCompletion: Sendable {
             return .value(value)
         }
         self.attempts.withLock { $0.append(Attempt(response: kept, commit: commit)) }
-        try await self.leases[0].fence(beside: Array(self.leases.dropFirst()), committing: commit, by: execute)
+        try await self.leases[0].fence(beside: self.leases.dropFirst() + others, committing: commit, by: execute)
         guard commit.isSent || self.unsent.withLock({ exchange(&$0, with: $0 ?? kept) }) == nil else {
             throw LockError.completedBefore
         }
@@ -120,8 +129,15 @@ package final class RequestCompletion: Sendable {
         guard self.attempts.withLock({ $0.contains { $0.response == kept } }) else {
             return try kept.replay(to: self.record.name.fingerprint)
         }
+        return try await self.response(kept, after: ending)
+    }
+
+    /// Answers a request whose transaction has committed a response, whatever its handler has done since.
+    func response<Response: WebResponse>(_ kept: KeptResponse, after ending: Result<Response, any Error>) async throws
+        -> Response
+    {
         switch ending {
-        case .success(let returned): return try await kept.response(preferring: returned)
+        case .success(let returned): return try await kept.response(preferring: returned, logger: self.record.logger)
         case .failure(is CancellationError): return try kept.response()
         case .failure(let error):
             self.record.logger.warning(

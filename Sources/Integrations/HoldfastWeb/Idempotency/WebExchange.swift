@@ -17,18 +17,34 @@ package protocol WebExchange: Sendable {
     var keys: [String] { get }
     /// Its `Content-Length`.
     var contentLength: Int? { get }
-    /// The size up to which the framework reads bodies into memory.
+    /// The size up to which the framework reads bodies into memory, unless a route has a limit of its own.
     var bodyLimit: Int { get }
     /// Its logger.
     var logger: Logger { get }
 
-    /// Reads the body, which the handler can read again.
-    mutating func collectBody() async throws -> ByteBuffer
+    /// Reads the body, which the handler can read again within its own limit; `nil` if it has more than some bytes.
+    mutating func collectBody(upTo limit: Int) async throws -> ByteBuffer?
     /// Returns the ID of the client.
     func client() throws -> String
+    /// Returns what the application compares in place of the body; `nil` if it has no function for that.
+    func ownFingerprint() async throws -> String?
     /// Calls the handler, which can find the state of the key; `nil` if the request has none.
     func handle(with state: KeyState?) async throws -> Response
-    /// Returns the response that the framework gives to an error, if the error has a status that meets a condition.
-    func response(for error: any Error, if isFinal: (HTTPResponse.Status) -> Bool) async throws -> Response?
+    /// Returns how the framework answers an error by default, if the error has a status that meets a condition.
+    func answer(to error: any Error, if isFinal: (HTTPResponse.Status) -> Bool) throws -> ErrorAnswer<Response>?
+    /// Returns a stored error as one of the framework, which passes through the application's error middleware.
+    func error(repeating kept: KeptError) -> any Error
+}
+
+/// The default response to an error of a handler.
+package struct ErrorAnswer<Response: WebResponse> {
+    var response: Response
+    let reason: String?
+
+    /// Creates the answer, with the message of the error if it is the framework's usual one.
+    package init(response: Response, reason: String?) {
+        self.response = response
+        self.reason = reason
+    }
 }
 #endif

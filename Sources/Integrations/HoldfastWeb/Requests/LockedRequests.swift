@@ -9,7 +9,8 @@ import Synchronization
 
 /// Runs request handlers under a lock, and converts errors of the lock into HTTP errors.
 package struct LockedRequests: Sendable {
-    let locks: LockService
+    /// The lock service.
+    package let locks: LockService
     /// The response to a request that does not get its lock within the wait limit.
     let busy: Rejection
 

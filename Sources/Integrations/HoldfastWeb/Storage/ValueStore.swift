@@ -64,7 +64,17 @@ package struct ValueStore: Sendable {
 
     /// Stores a value, and throws `conflict` instead of restoring a session that was removed.
     package func set<Object: Codable & Sendable>(key: String, value: Object, expires: Duration?) async throws {
-        try await self.outlastingOutage { try await self.store(value, for: key, expires: expires) }
+        try await Self.afterEffect {
+            try await self.outlastingOutage { try await self.store(value, for: key, expires: expires) }
+        }
+    }
+
+    /// Makes a write that usually follows the effect of a handler, as that of a session does, so that its failure invites no retry.
+    package static func afterEffect(_ write: () async throws -> Void) async throws {
+        do { try await write() } catch var error as CacheError {
+            error.followsEffect = true
+            throw error
+        }
     }
 
     private func store<Object: Codable & Sendable>(_ value: Object, for key: String, expires: Duration?) async throws {
@@ -209,14 +219,11 @@ package struct ValueStore: Sendable {
             }
         }
         let id = key.hasPrefix(self.sessionPrefix) ? String(key.dropFirst(self.sessionPrefix.count)) : nil
-        var error = CacheError(
+        throw CacheError(
             .conflict,
             "the value was removed, and set does not restore it; call create to use the key again",
             underlying: id.map { EndedSession(id: $0, cookieScope: self.sessionCookieScope) }
         )
-        // A session is saved after its handler has run.
-        error.followsEffect = true
-        throw error
     }
 
     /// Returns the remaining time to live of a value, less the time since it was read.

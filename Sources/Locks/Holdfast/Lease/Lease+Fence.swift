@@ -48,10 +48,21 @@ extension Lease {
     /// Tells a store in memory that the transaction which has completed the work was rolled back.
     package func noteRollback() { self.pendingCommit?.noteRollback() }
 
+    /// Tells a store in memory that the transaction which has completed the work has committed.
+    package func noteCommit() { self.pendingCommit?.noteCommit() }
+
     /// What ``fenceAndComplete(_:)`` records; `nil` unless the lease is that of a run or of `once`.
     private var pendingCommit: PendingCommit? { self.engine.state.withLock { $0.commits[self.core.key.id] } }
 
+    /// Fences a transaction with those of some leases whose store can do so, and checks the others.
+    package static func fence(asFarAsPossible leases: [Lease], by execute: (String) async throws -> Void) async throws {
+        for lease in leases { try lease.checkValid() }
+        try await leases.first { $0.engine.transactions != nil }?.fence(beside: leases, committing: nil, by: execute)
+    }
+
     /// Fences a transaction with this lease and others, and writes a record in it.
+    ///
+    /// A lease of another store is only checked.
     package func fence(
         beside others: [Lease] = [],
         committing commit: PendingCommit?,
@@ -72,13 +83,19 @@ extension Lease {
         if case .value(let value)? = record, value.database != store.database {
             throw LockError(.unsupported, "the responses are not in the table value_records of \(store.database)")
         }
-        let statement = try store.fenceStatement(for: ([self] + others).map(\.grant), recording: record)
+        var fenced = [self]
+        for lease in others where lease.engine.transactions?.database == store.database {
+            if !fenced.contains(where: { $0.core === lease.core }) { fenced.append(lease) }
+        }
+        let statement = try store.fenceStatement(for: fenced.map(\.grant), recording: record)
         commit?.noteSent()
         do { try await execute(statement) } catch {
             if let misuse = store.misuse(shownBy: error) { throw misuse }
             // Only the store can tell whether the loss of the lock is the cause.
-            try? await self.renew()
-            try self.checkValid()
+            for lease in fenced {
+                try? await lease.renew()
+                try lease.checkValid()
+            }
             throw error
         }
     }
@@ -97,11 +114,17 @@ package final class PendingCommit: Sendable {
     fileprivate let record: @Sendable () throws -> CommitRecord
     private let wasSent = Atomic(false)
     private let isCompletedInMemory = Atomic(false)
+    private let hasCommitted = Atomic(false)
 
     package init(_ record: @escaping @Sendable () throws -> CommitRecord) { self.record = record }
 
     /// Whether a transaction may have the record, so that nothing else may write it.
     package var isSent: Bool { self.wasSent.load(ordering: .sequentiallyConsistent) }
+
+    /// Whether the work has taken effect on a store in memory, whatever it throws afterwards.
+    var isCommittedInMemory: Bool { !self.isSent && self.hasCommitted.load(ordering: .sequentiallyConsistent) }
+
+    fileprivate func noteCommit() { self.hasCommitted.store(true, ordering: .sequentiallyConsistent) }
 
     fileprivate func noteSent() { self.wasSent.store(true, ordering: .sequentiallyConsistent) }
 

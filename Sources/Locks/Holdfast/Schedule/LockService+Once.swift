@@ -54,8 +54,14 @@ extension LockService {
                 if try await completion.isSet(waitingAtMost: nil) { return nil }
                 try lease.checkValid()
                 let commit = PendingCommit { .completion(completion.request(.done)) }
-                let result = try await lease.offering(commit) { try await work(lease) }
                 let background = BackgroundWork("record of once", of: resource, in: self.engine, hasStarted: true)
+                let result: Result
+                do {
+                    result = try await lease.offering(commit) { try await work(lease) }
+                } catch  where commit.isCommittedInMemory {
+                    _ = try? await background.insisting { try await completion.write(.done) }
+                    throw error
+                }
                 if !commit.isSent {
                     guard self.engine.isStillHeld(lease) else { throw self.engine.lossError(of: lease.core) }
                     try await background.insisting { try await completion.write(.done) }

@@ -225,7 +225,8 @@ final class RunOperation: Sendable {
     private func finish(_ seen: Ending, after commit: PendingCommit, since started: Engine.Instant) async {
         guard !self.state.withLock({ exchange(&$0.isEnding, with: true) }) else { return }
         let duration = started.duration(to: self.engine.now)
-        let ending = commit.isSent ? await self.decideByCommit(seen) : seen
+        var ending = commit.isSent ? await self.decideByCommit(seen) : seen
+        if commit.isCommittedInMemory { ending = self.success(despite: seen) }
         self.state.withLock { $0.ending = ending }
         self.scheduler.progress.report(
             ending.run,
@@ -307,13 +308,11 @@ final class RunOperation: Sendable {
         }
         var ending = seen
         if var found, found.record.run?.token == seen.run.token, found.record.run?.outcome == .succeeded {
-            // The cancellation of a job that has committed is a part of any deployment.
-            let error = seen.run.outcome == .interrupted ? nil : seen.error
-            ending = Ending(run: seen.run.ending(as: .succeeded, error: error, at: self.now), error: seen.error)
+            ending = self.success(despite: seen)
             found.record.amend(ending.run)
             let write = { [found] in try await self.recorder.write(found, under: self.lease) }
             // Without an error, only the duration is missing.
-            _ = try? await error == nil ? write() : self.background.insisting(write)
+            _ = try? await ending.run.error == nil ? write() : self.background.insisting(write)
         } else if seen.run.outcome != .succeeded {
             return seen
         } else if found?.record.run?.time == self.time {
@@ -322,6 +321,13 @@ final class RunOperation: Sendable {
         }
         ending.isToBeRecorded = false
         return ending
+    }
+
+    /// Returns the ending of a job whose transaction has committed.
+    private func success(despite seen: Ending) -> Ending {
+        // The cancellation of a job that has committed is a part of any deployment.
+        let error = seen.run.outcome == .interrupted ? nil : seen.error
+        return Ending(run: seen.run.ending(as: .succeeded, error: error, at: self.now), error: seen.error)
     }
 
     // MARK: - An end without the lock

@@ -7,13 +7,42 @@
 import Vapor
 
 public protocol Database: Sendable {
-    var eventLoop: any EventLoop { get }
+    var context: DatabaseContext { get }
     var inTransaction: Bool { get }
+    func execute(query: DatabaseQuery, onOutput: @escaping @Sendable (any DatabaseOutput) -> Void)
+        -> EventLoopFuture<Void>
+    func execute(schema: DatabaseSchema) -> EventLoopFuture<Void>
+    func execute(enum: DatabaseEnum) -> EventLoopFuture<Void>
     func transaction<Result>(_ closure: @escaping @Sendable (any Database) -> EventLoopFuture<Result>)
         -> EventLoopFuture<Result>
+    func withConnection<Result>(_ closure: @escaping @Sendable (any Database) -> EventLoopFuture<Result>)
+        -> EventLoopFuture<Result>
+}
+extension Database { public var eventLoop: any EventLoop { unimplemented() } }
+
+public protocol TransactionControlDatabase: Database {
+    func beginTransaction() -> EventLoopFuture<Void>
+    func commitTransaction() -> EventLoopFuture<Void>
+    func rollbackTransaction() -> EventLoopFuture<Void>
 }
 
-public protocol DatabaseConfiguration {}
+public protocol DatabaseError { var isConnectionClosed: Bool { get } }
+public protocol DatabaseOutput: Sendable {}
+public struct DatabaseContext: Sendable {}
+public struct DatabaseQuery: Sendable {}
+public struct DatabaseSchema: Sendable {}
+public struct DatabaseEnum: Sendable {}
+
+public protocol AnyModelMiddleware: Sendable {}
+public protocol DatabaseDriver: Sendable {
+    func makeDatabase(with context: DatabaseContext) -> any Database
+    func shutdown()
+    func shutdownAsync() async
+}
+public protocol DatabaseConfiguration: Sendable {
+    var middleware: [any AnyModelMiddleware] { get set }
+    func makeDriver(for databases: Databases) -> any DatabaseDriver
+}
 public struct DatabaseID: Sendable {
     public let string: String
     public init(string: String) { self.string = string }
@@ -24,6 +53,7 @@ public final class Databases: Sendable {
     public func use(_ configuration: any DatabaseConfiguration, as id: DatabaseID, isDefault: Bool? = nil) {}
     public func configuration(for id: DatabaseID?) -> (any DatabaseConfiguration)? { unimplemented() }
     public func database(logger: Logger, on eventLoop: any EventLoop) -> (any Database)? { unimplemented() }
+    public func ids() -> [DatabaseID] { unimplemented() }
     public func shutdownAsync() async {}
 }
 

@@ -103,7 +103,11 @@ extension AsyncCommand { public func run(using context: inout CommandContext) as
 // MARK: Requests and responses
 
 public final class Request: Sendable {
-    public struct Body { public func collect(max: Int?) -> EventLoopFuture<ByteBuffer?> { unimplemented() } }
+    public struct Body {
+        public var data: ByteBuffer? { unimplemented() }
+        public func collect(max: Int?) -> EventLoopFuture<ByteBuffer?> { unimplemented() }
+        public func drain(_ handler: @escaping @Sendable (BodyStreamResult) -> EventLoopFuture<Void>) {}
+    }
 
     public var storage: Storage {
         get { unimplemented() }
@@ -132,9 +136,18 @@ public final class Response: AsyncResponseEncodable, Sendable {
         get { unimplemented() }
         set {}
     }
-    public var status: HTTPResponseStatus { unimplemented() }
+    public var status: HTTPResponseStatus {
+        get { unimplemented() }
+        set {}
+    }
     public var body: Body { unimplemented() }
 }
+
+public enum BodyStreamResult: Sendable {
+    case buffer(ByteBuffer)
+    case end
+}
+public protocol BodyStreamWriter: Sendable { func write(_ result: BodyStreamResult, promise: EventLoopPromise<Void>?) }
 
 public struct URI { public var string: String }
 public struct Parameters {
@@ -155,6 +168,10 @@ public protocol AbortError: Error {
 extension AbortError {
     public var reason: String { unimplemented() }
     public var headers: HTTPHeaders { unimplemented() }
+}
+public struct Abort: AbortError {
+    public let status: HTTPResponseStatus
+    public init(_ status: HTTPResponseStatus, headers: HTTPHeaders, reason: String?) { self.status = status }
 }
 
 // MARK: Routes and middleware
@@ -182,10 +199,6 @@ public struct Middlewares {
 
 public protocol Responder: Sendable { func respond(to request: Request) -> EventLoopFuture<Response> }
 public protocol AsyncResponder: Sendable { func respond(to request: Request) async throws -> Response }
-public struct BasicResponder: Responder {
-    public init(closure: @escaping @Sendable (Request) throws -> EventLoopFuture<Response>) {}
-    public func respond(to request: Request) -> EventLoopFuture<Response> { unimplemented() }
-}
 
 public protocol Middleware: Sendable {
     func respond(to request: Request, chainingTo next: any Responder) -> EventLoopFuture<Response>
@@ -194,12 +207,6 @@ public protocol AsyncMiddleware: Middleware {
     func respond(to request: Request, chainingTo next: any AsyncResponder) async throws -> Response
 }
 extension AsyncMiddleware {
-    public func respond(to request: Request, chainingTo next: any Responder) -> EventLoopFuture<Response> {
-        unimplemented()
-    }
-}
-public final class ErrorMiddleware: Middleware {
-    public static func `default`(environment: Environment) -> ErrorMiddleware { unimplemented() }
     public func respond(to request: Request, chainingTo next: any Responder) -> EventLoopFuture<Response> {
         unimplemented()
     }

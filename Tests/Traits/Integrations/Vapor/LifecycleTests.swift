@@ -4,6 +4,7 @@ import Fluent
 import HoldfastTestSupport
 import HoldfastTesting
 import HoldfastVapor
+import HoldfastVaporCommands
 import PostgresTestSupport
 import Testing
 import VaporTesting
@@ -71,6 +72,20 @@ struct LifecycleTests {
             }
         }
         #expect(try await self.shop.server.execute("SELECT name FROM _fluent_migrations") == ["product"])
+    }
+
+    @Test func `an operator's command skips a migration for which the database refuses the application`() async throws {
+        try await self.shop.server.execute("ALTER ROLE app NOLOGIN")
+        let app = try await Application.make(
+            Environment(name: "development", arguments: ["shop", "holdfast", "doctor"])
+        )
+        app.useHoldfastCommands()
+        await #expect(throws: Never.self) {
+            try await app.useHoldfast(url: self.shop.url)
+            try await app.withMigrationLock { Issue.record("the migration has begun") }
+            try app.holdfast.schedule("invoices", every: .cron("0 3 * * *")) { _ in }
+        }
+        try await app.asyncShutdown()
     }
 
     @Test func `a server that migrates waits for a database that is down`() async throws {

@@ -54,9 +54,10 @@ struct TransactionTests {
         #expect(try await self.shop.payments == 0)
     }
 
-    @Test func `a job that throws after its commit is not retried`() async throws {
+    @Test(arguments: [nil, "memory:"])
+    func `a job that throws after its commit is not retried`(store: String?) async throws {
         let times = Collector<Date>()
-        try await self.shop.withApp { app in
+        try await self.shop.withApp(store: store) { app in
             try app.holdfast.schedule(
                 "report",
                 every: .interval(.seconds(1)),

@@ -87,6 +87,67 @@ struct WebTests {
         }
     }
 
+    @Test func `a status is stored if the transaction sets it, and one that is set afterwards is logged`() async throws
+    {
+        try await self.shop.withApp { app in
+            let keyed = try app.grouped(IdempotencyMiddleware(app.holdfast) { _ in "" })
+            keyed.post("inside") { try await $0.db.transaction(completing: $0, status: .created) { _ in "paid" } }
+            keyed.post("after") { request in
+                try await request.db.transaction(completing: request) { _ in "paid" }.encodeResponse(
+                    status: .created,
+                    for: request
+                )
+            }
+            for headers: HTTPHeaders in [[:], ["Idempotency-Key": "a"], ["Idempotency-Key": "a"]] {
+                #expect(try await self.post("inside", to: app, headers: headers).status == .created)
+            }
+            #expect(!self.shop.hasLogged("changed its response"))
+            #expect(try await self.post("after", to: app, headers: ["Idempotency-Key": "b"]).status == .ok)
+            #expect(self.shop.hasLogged("changed its response"))
+        }
+    }
+
+    @Test(arguments: [["Idempotency-Key": "a"], HTTPHeaders()])
+    func `a request with a lock commits only while it has that lock`(headers: HTTPHeaders) async throws {
+        try await self.shop.withApp { app in
+            try app.grouped(IdempotencyMiddleware(app.holdfast) { _ in "" }).post("pay") { request in
+                let lease = try await app.holdfast.locks.acquire("accounts/ada")
+                if try await self.shop.server.execute("SELECT n FROM payment").isEmpty {
+                    try await self.shop.server.execute("INSERT INTO payment VALUES (0)")
+                    _ = try await app.holdfast.locks.forceRelease("accounts/ada")
+                }
+                return try await request.db.transaction(completing: request, fencedBy: lease, status: .created) { db in
+                    try await db.pay()
+                    return "paid"
+                }
+            }
+            #expect(try await self.post("pay", to: app, headers: headers).status.code >= 500)
+            #expect(try await self.post("pay", to: app, headers: headers).status == .created)
+        }
+        #expect(try await self.shop.server.execute("SELECT n FROM payment ORDER BY n") == ["0", "1"])
+    }
+
+    @Test func `a fingerprint of the application replaces the bytes of the body`() async throws {
+        try await self.shop.withApp(store: "memory:") { app in
+            let middleware = try IdempotencyMiddleware(app.holdfast) { _ in
+                "ada"
+            } fingerprint: { request in
+                try "\(request.content.get(Int.self, at: "cents"))"
+            }
+            app.grouped(middleware).post("pay") { _ in "\(UUID())" }
+            let headers: HTTPHeaders = ["Idempotency-Key": "a", "Content-Type": "application/json"]
+            let first = try await self.post("pay", to: app, headers: headers, body: #"{"cents":9,"to":"bob"}"#)
+            #expect(
+                try await self.post("pay", to: app, headers: headers, body: #"{"to":"bob","cents":9}"#).body
+                    == first.body
+            )
+            #expect(
+                try await self.post("pay", to: app, headers: headers, body: #"{"cents":8}"#).status
+                    == .unprocessableEntity
+            )
+        }
+    }
+
     @Test func `a final error is replayed, and any other runs the handler again`() async throws {
         let calls = Collector<UInt>()
         try await self.shop.withApp(store: "memory:") { app in

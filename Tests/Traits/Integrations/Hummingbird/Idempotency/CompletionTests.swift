@@ -39,11 +39,19 @@ final class CompletionTests: Sendable {
             let router = Router()
             router.post("bare") { request, _ in try await self.take(steps, for: request) }
             try router.add(middleware: IdempotencyKey(service.persistDriver(), locks: service.locks) { _, _ in "ada" })
+            router.group("locked").add(middleware: RequestLock(service.locks) { _, _ in "accounts/ada" })
+                .post { request, _ in try await self.take(steps, for: request) }
             router.post("payments") { request, _ in
                 try await self.take(self.runs.values.isEmpty ? steps : ["BEGIN", "complete", "COMMIT"], for: request)
             }
             try await Application(router: router).test(.router) { try await test(PaymentClient(client: $0), service) }
         }
+    }
+
+    /// Takes the lock of the account from its holder, as an operator does.
+    private func takeLock() async throws {
+        let url = try await PostgresRoute.direct.url(schema: self.schema)
+        _ = try await withHoldfast(url: url) { try await $0.locks.forceRelease("accounts/ada") }
     }
 
     private func take(_ steps: [String], for request: Request) async throws -> Response {
@@ -60,6 +68,7 @@ final class CompletionTests: Sendable {
                 }
                 if let code { self.errors.append(code) }
             case "stream": response.body = ResponseBody { try await $0.finish(nil) }
+            case "lose": try await self.takeLock()
             case "throw": throw Broken()
             case "cancel": withUnsafeCurrentTask { $0?.cancel() }
             case "wait": try await self.gate.pass()
@@ -91,6 +100,23 @@ final class CompletionTests: Sendable {
         try await self.withShop(steps: ["BEGIN", "complete", "ROLLBACK", lastStep]) { client, _ async throws in
             #expect(try await client.pay("10 EUR", key: "a").status == .internalServerError)
             #expect(try await String(buffer: client.pay("10 EUR", key: "a").body) == "run 2")
+        }
+    }
+
+    @Test(arguments: ["a", nil], [false, true])
+    func `a request commits only while it has all of its locks`(key: String?, isLost: Bool) async throws {
+        let steps = ["BEGIN", isLost ? "lose" : "SELECT 1", "complete", isLost ? "ROLLBACK" : "COMMIT"]
+        try await self.withShop(steps: steps) { client, _ async throws in
+            let response = try await client.pay("10 EUR", key: key, path: "/locked")
+            #expect((response.status == .created) == !isLost)
+        }
+        #expect(self.errors.values == (isLost ? [.lost] : []))
+    }
+
+    @Test(arguments: [nil, "memory:"])
+    func `a handler that throws after its commit runs once`(url: String?) async throws {
+        try await self.withShop(at: url, steps: ["BEGIN", "complete", "COMMIT", "throw"]) { client, _ async throws in
+            for _ in 0..<2 { #expect(try await String(buffer: client.pay("10 EUR", key: "a").body) == "run 1") }
         }
     }
 

@@ -187,6 +187,66 @@ struct IdempotencyKeyTests {
         }
     }
 
+    @Test func `a fingerprint of the application replaces the bytes of the body`() async throws {
+        let (tier, payments) = (self.tier, self.payments)
+        try await withApplication { router, locks in
+            let middleware = IdempotencyKey<BasicRequestContext>(try HoldfastPersistDriver(tier), locks: locks) {
+                _,
+                _ in
+                "ada"
+            } fingerprint: { request, _ in
+                String(String(buffer: try await request.body.collect(upTo: 100)).sorted())
+            }
+            router.add(middleware: middleware)
+            router.post("payments") { request, _ in
+                "\(payments.add(String(buffer: try await request.body.collect(upTo: 100))))"
+            }
+        } test: { client, _ async throws in
+            let client = PaymentClient(client: client)
+            for body in ["10 EUR", "EUR 10"] {
+                #expect(try await String(buffer: client.pay(body, key: "a").body) == "1")
+            }
+            #expect(try await client.pay("11 EUR", key: "a").status == .unprocessableContent)
+        }
+        #expect(payments.all == ["10 EUR"])
+    }
+
+    @Test func `a response of 0.5 to a large body, of which only the length was stored, is replayed`() async throws {
+        struct Released: Codable {
+            let fingerprint: String
+            let head: HTTPResponse
+            let body: String
+        }
+        let size = 3 << 20
+        let record = Released(
+            fingerprint: Credentials.digest(of: ["POST /payments \(size)"]),
+            head: HTTPResponse(status: .created),
+            body: ""
+        )
+        try await HoldfastPersistDriver(self.tier, name: "idempotency", clock: self.clock)
+            .create(key: Credentials.digest(of: ["ada", "a"]), value: record, expires: nil)
+        try await self.withPayments { client, _ async throws in
+            var headers: HTTPFields = [.authorization: "ada", .contentLength: "\(size)"]
+            headers[try #require(HTTPField.Name("Idempotency-Key"))] = "a"
+            let response = try await client.client.execute(
+                uri: "/payments",
+                method: .post,
+                headers: headers,
+                body: ByteBuffer(repeating: 1, count: size)
+            )
+            #expect(response.status == .created && response.headers[PaymentClient.replayed] == "true")
+        }
+    }
+
+    @Test func `a failed save of a session asks for no retry, also without a key`() async throws {
+        let sessions = try HoldfastPersistDriver(self.tier)
+        self.tier.fault = .fail
+        let error = await #expect(throws: CacheError.self) {
+            try await sessions.set(key: "hbs.ada", value: 1, expires: .seconds(60))
+        }
+        #expect(error?.isTemporary == true && error?.httpRetryAfter == nil)
+    }
+
     @Test("While a request is handled, repeated requests get 409 in all processes")
     func concurrent() async throws {
         let gate = HandlerGate()

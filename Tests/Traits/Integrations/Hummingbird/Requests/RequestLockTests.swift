@@ -9,7 +9,9 @@ import HoldfastTestSupport
 import HoldfastTesting
 import Hummingbird
 import HummingbirdTesting
+import Logging
 import NIOCore
+import NIOEmbedded
 import Synchronization
 import Testing
 import WebTestSupport
@@ -40,6 +42,42 @@ struct RequestLockTests {
         }
         #expect((tally.value, tally.overlaps, tally.refused) == (50, 0, 0))
         #expect(Lease.ofRequest == nil)
+    }
+
+    @Test("An upload that stalls holds no lock, and a large one only for a lease", arguments: [10, 3 << 20])
+    func stalledUpload(size: Int) async throws {
+        let (chunks, upload) = AsyncStream<ByteBuffer>.makeStream()
+        upload.yield(ByteBuffer(repeating: 1, count: size))
+        try await withLockService(store: MemoryStore()) { locks in
+            let options = LockOptions(waitLimit: .seconds(600), lease: .seconds(5))
+            let middleware = Lock(locks, options: options) { _, _ in "orders/1" }
+            let gate = HandlerGate()
+            gate.open()
+            @Sendable func send(_ body: RequestBody) async throws -> Response {
+                let head = HTTPRequest(method: .put, scheme: "http", authority: nil, path: "/")
+                let source = ApplicationRequestContextSource(
+                    channel: NIOAsyncTestingChannel(),
+                    logger: Logger(label: "test")
+                )
+                return try await middleware.handle(Request(head: head, body: body), context: .init(source: source)) {
+                    request,
+                    _ in
+                    try await gate.pass()
+                    return Response(status: .ok, body: .init(byteBuffer: try await request.body.collect(upTo: .max)))
+                }
+            }
+            async let stalled = send(RequestBody(asyncSequence: chunks))
+            if size > 10 { try await gate.awaitArrivals() }
+            #expect(try await send(RequestBody(buffer: ByteBuffer())).status == .ok)
+            #expect(gate.arrivals == (size > 10 ? 2 : 1))
+            upload.yield(ByteBuffer(repeating: 1, count: 1))
+            upload.finish()
+            do {
+                #expect(try await stalled.body.contentLength == 11)
+            } catch {
+                #expect(size > 10 && error is HTTPError)
+            }
+        }
     }
 
     @Test("Requests with other lock names or without a lock do not wait")

@@ -8,7 +8,8 @@ public import Vapor
 extension Application {
     /// The default database with a second pool, for the loaders of caches.
     ///
-    /// So a request can read a cache inside its transaction. The pool is as large as that of `db`.
+    /// So a request can read a cache inside its transaction. The pool is as large as that of `db`. A transaction on it
+    /// throws when its connection closes.
     public var loaderDB: any Database { self.loaderDB(nil) }
 
     /// Returns a database with a second pool, for the loaders of caches.
@@ -21,12 +22,13 @@ extension Application {
             guard let configuration = self.databases.configuration(for: id) else { return self.db(id) }
             self.databases.use(configuration, as: copy, isDefault: false)
         }
-        return self.db(copy)
+        return self.db(copy).guarded(by: nil)
     }
 
     /// Runs the work of a job or a leader with a connection of its own, which is closed afterwards.
     ///
-    /// However long the work takes, no request, loader or other job waits for it.
+    /// However long the work takes, no request, loader or other job waits for it. A transaction on it throws when the connection
+    /// closes. If the task is cancelled, the next query throws; only a fenced transaction also ends a query in progress.
     ///
     /// - Parameters:
     ///   - id: The database, or `nil` for the default one.
@@ -43,8 +45,13 @@ extension Application {
         }
         databases.use(configuration, as: id ?? DatabaseID(string: "default"))
         guard let database = databases.database(logger: self.logger, on: eventLoop) else { throw CancellationError() }
+        let cancellation = QueryCancellation(closesConnection: false)
         do {
-            let result = try await work(database)
+            let result = try await withTaskCancellationHandler {
+                try await work(database.guarded(by: cancellation))
+            } onCancel: {
+                cancellation.cancel()
+            }
             await databases.shutdownAsync()
             return result
         } catch {

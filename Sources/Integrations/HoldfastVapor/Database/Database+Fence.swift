@@ -4,7 +4,6 @@
 public import Fluent
 public import Holdfast
 import HoldfastWeb
-import SQLKit
 public import Vapor
 
 /// The isolation level of a transaction.
@@ -23,7 +22,8 @@ extension Database {
     /// Runs a transaction that commits only while a lock is held; see `Lease.fence`.
     ///
     /// It completes nothing, so a job, a leader or `once` can have any number of them: pass `run.lease` or `term.lease`.
-    /// The work runs in the caller's task, so it can take the lock again. If the task is cancelled, it is rolled back.
+    /// The work runs in a child of the caller's task, so it can take the lock again. If the task is cancelled, the next query
+    /// throws, and the transaction is rolled back. If the connection closes, the work is cancelled and the call throws.
     ///
     /// - Throws: The error of the work or of the database; `LockError` with code `lost`, or with code `invalidArgument`
     ///   inside `transaction` or `withConnection`.
@@ -39,7 +39,7 @@ extension Database {
         isolation: TransactionIsolation?,
         _ work: (any Database) async throws -> Result
     ) async throws -> Result {
-        try await self.transactionInThisTask(at: isolation) { database in
+        try await TransactionOperation.run(on: self, at: isolation) { database in
             try await lease.fence(database.run)
             return try await work(database)
         }
@@ -84,11 +84,13 @@ extension Database {
     ) async throws -> Result {
         var hasCompleted = false
         do {
-            return try await self.transactionInThisTask(at: isolation) { database in
+            let result = try await TransactionOperation.run(on: self, at: isolation) { database in
                 try await lease.fenceAndComplete(database.run)
                 hasCompleted = true
                 return try await work(database)
             }
+            lease.noteCommit()
+            return result
         } catch  where hasCompleted {
             lease.noteRollback()
             throw error
@@ -113,11 +115,62 @@ extension Database {
         isolation: TransactionIsolation? = nil,
         _ work: (any Database) async throws -> some AsyncResponseEncodable
     ) async throws -> Response {
+        try await self.transaction(completing: request, isolation: isolation, leases: [], status: nil, work: work)
+    }
+
+    /// Completes a request with a response that has a status such as 201; see `transaction(completing:isolation:_:)`.
+    ///
+    /// A status that the handler sets after the commit does not count, because the response is stored by then.
+    public func transaction(
+        completing request: Request,
+        status: HTTPResponseStatus,
+        isolation: TransactionIsolation? = nil,
+        _ work: (any Database) async throws -> some AsyncResponseEncodable
+    ) async throws -> Response {
+        try await self.transaction(completing: request, isolation: isolation, leases: [], status: status, work: work)
+    }
+
+    /// Completes a request in a transaction that also commits only while some locks are held, with a key or without.
+    ///
+    /// - Parameters:
+    ///   - request: The request.
+    ///   - leases: The locks that the handler has taken.
+    ///   - status: The status of the response, or `nil` for that of the work's result.
+    ///   - isolation: The isolation level, or `nil` for that of the session.
+    ///   - work: Returns the content or the response, which must be no stream.
+    /// - Returns: The response, for the handler to return.
+    /// - Throws: As `transaction(completing:isolation:_:)`.
+    public func transaction(
+        completing request: Request,
+        fencedBy leases: Lease...,
+        status: HTTPResponseStatus? = nil,
+        isolation: TransactionIsolation? = nil,
+        _ work: (any Database) async throws -> some AsyncResponseEncodable
+    ) async throws -> Response {
+        try await self.transaction(
+            completing: request,
+            isolation: isolation,
+            leases: leases,
+            status: status,
+            work: work
+        )
+    }
+
+    private func transaction(
+        completing request: Request,
+        isolation: TransactionIsolation?,
+        leases: [Lease],
+        status: HTTPResponseStatus?,
+        work: (any Database) async throws -> some AsyncResponseEncodable
+    ) async throws -> Response {
         let state = request.keyState
         var hasCompleted = false
         do {
-            return try await self.transactionInThisTask(at: isolation) { database in
+            return try await TransactionOperation.run(on: self, at: isolation, needing: state?.leases ?? []) {
+                database in
+                for lease in leases { try await lease.fence(database.run) }
                 let encoded = try await work(database).encodeResponse(for: request)
+                if let status { encoded.status = status }
                 let response = try await KeyState.complete(
                     state,
                     of: request.idempotencyKeys,
@@ -131,45 +184,6 @@ extension Database {
             state?.noteRollback()
             throw error
         }
-    }
-
-    /// Fluent would run the work in a new task, which has neither the caller's locks nor its cancellation.
-    private func transactionInThisTask<Result>(
-        at isolation: TransactionIsolation?,
-        _ work: (any Database) async throws -> Result
-    ) async throws -> Result {
-        // Fluent also says so inside `withConnection`, and then sends no BEGIN.
-        guard !self.inTransaction else {
-            throw LockError(.invalidArgument, "a fenced transaction cannot begin inside transaction or withConnection")
-        }
-        let begun = self.eventLoop.makePromise(of: (any Database).self)
-        let worked = self.eventLoop.makePromise(of: Void.self)
-        let ended: EventLoopFuture<Void> = self.transaction { database in
-            begun.succeed(database)
-            return worked.futureResult
-        }
-        ended.cascadeFailure(to: begun)
-        do {
-            let database = try await begun.futureResult.get()
-            // SQLite, which tests may use, is always serializable.
-            if let isolation, (database as? any SQLDatabase)?.dialect.name != "sqlite" {
-                try await database.run(statement: "SET TRANSACTION ISOLATION LEVEL \(isolation.rawValue)")
-            }
-            let result = try await work(database)
-            try Task.checkCancellation()
-            worked.succeed(())
-            try await ended.get()
-            return result
-        } catch {
-            worked.fail(error)
-            try? await ended.get()
-            throw error
-        }
-    }
-
-    private func run(statement: String) async throws {
-        guard let sql = self as? any SQLDatabase else { throw LockError(.unsupported, "a fence needs an SQL database") }
-        try await sql.raw(SQLQueryString(statement)).run()
     }
 }
 #endif

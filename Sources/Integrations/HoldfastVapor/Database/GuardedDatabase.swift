@@ -1,0 +1,157 @@
+// SPDX-License-Identifier: Apache-2.0
+
+#if Vapor
+import Fluent
+import Logging
+import NIOCore
+import PostgresNIO
+import SQLKit
+
+/// A PostgreSQL database of Fluent whose calls all pass through a ``BorrowedConnection``, so that each of them ends.
+///
+/// It has the conformances of the database that it wraps, because programs cast to them.
+struct GuardedDatabase: Sendable {
+    private let fluent: any Database
+    private let sql: any SQLDatabase
+    private let postgres: any PostgresDatabase
+    private let cancellation: QueryCancellation?
+    /// The connection that the database stands for; `nil` if it stands for the pool.
+    private var connection: BorrowedConnection?
+
+    /// Wraps a database; `nil` unless it is one of PostgreSQL.
+    fileprivate init?(_ database: any Database, cancellation: QueryCancellation?) {
+        let database = (database as? GuardedDatabase)?.fluent ?? database
+        guard let sql = database as? any SQLDatabase, let postgres = database as? any PostgresDatabase else {
+            return nil
+        }
+        self.fluent = database
+        self.sql = sql
+        self.postgres = postgres
+        self.cancellation = cancellation
+    }
+
+    /// Makes a call on the connection, or on one that is borrowed from the pool for it.
+    private func call<Value>(
+        _ purpose: BorrowedConnection.Purpose = .work,
+        _ send: @escaping (GuardedDatabase) -> EventLoopFuture<Value>
+    ) -> EventLoopFuture<Value> {
+        let send = Transfer(send)
+        let sendable: @Sendable (GuardedDatabase) -> EventLoopFuture<Transfer<Value>> = { database in
+            send.value(database).map { Transfer($0) }
+        }
+        guard let connection = self.connection else { return self.borrow(for: sendable).map { $0.value } }
+        return connection.call(purpose) { sendable(self) }.map { $0.value }
+    }
+
+    /// Sends one query; the pool itself ends a single query whose connection closes.
+    private func query(_ send: @escaping (GuardedDatabase) -> EventLoopFuture<Void>) -> EventLoopFuture<Void> {
+        guard self.connection == nil else { return self.call(.work, send) }
+        if let error = self.cancellation?.error { return self.eventLoop.makeFailedFuture(error) }
+        return send(self)
+    }
+
+    private func borrow<Value: Sendable>(for work: @escaping @Sendable (GuardedDatabase) -> EventLoopFuture<Value>)
+        -> EventLoopFuture<Value>
+    {
+        if let error = self.cancellation?.error { return self.eventLoop.makeFailedFuture(error) }
+        return self.fluent.withConnection { database in
+            guard let single = GuardedDatabase(database, cancellation: self.cancellation) else { return work(self) }
+            return single.postgres.withConnection { connection in
+                BorrowedConnection.lend(connection, cancellation: self.cancellation) { borrowed in
+                    var single = single
+                    single.connection = borrowed
+                    return work(single)
+                }
+            }
+        }
+    }
+
+    private func send(statement: SQLQueryString, as purpose: BorrowedConnection.Purpose) -> EventLoopFuture<Void> {
+        self.call(purpose) { $0.sql.raw(statement).run() }
+    }
+}
+
+extension GuardedDatabase: Database {
+    var context: DatabaseContext { self.fluent.context }
+    var inTransaction: Bool { self.fluent.inTransaction }
+
+    func execute(query: DatabaseQuery, onOutput: @escaping @Sendable (any DatabaseOutput) -> Void)
+        -> EventLoopFuture<Void>
+    {
+        self.query { $0.fluent.execute(query: query, onOutput: onOutput) }
+    }
+
+    func execute(schema: DatabaseSchema) -> EventLoopFuture<Void> { self.call { $0.fluent.execute(schema: schema) } }
+
+    func execute(enum type: DatabaseEnum) -> EventLoopFuture<Void> { self.call { $0.fluent.execute(enum: type) } }
+
+    func withConnection<Value>(_ closure: @escaping @Sendable (any Database) -> EventLoopFuture<Value>)
+        -> EventLoopFuture<Value>
+    {
+        self.call { closure($0) }
+    }
+
+    func transaction<Value>(_ closure: @escaping @Sendable (any Database) -> EventLoopFuture<Value>)
+        -> EventLoopFuture<Value>
+    {
+        guard !self.inTransaction else { return closure(self) }
+        return self.call { database in
+            database.beginTransaction()
+                .flatMap { closure(database).map { Transfer($0) } }
+                .flatMap { result in database.commitTransaction().map { result } }
+                .flatMapError { error in
+                    database.rollbackTransaction().recover { _ in }.flatMapThrowing { throw error }
+                }
+                .map { $0.value }
+        }
+    }
+}
+
+extension GuardedDatabase: TransactionControlDatabase {
+    func beginTransaction() -> EventLoopFuture<Void> { self.send(statement: "BEGIN", as: .work) }
+    func commitTransaction() -> EventLoopFuture<Void> { self.send(statement: "COMMIT", as: .commit) }
+    func rollbackTransaction() -> EventLoopFuture<Void> { self.send(statement: "ROLLBACK", as: .rollback) }
+}
+
+extension GuardedDatabase: SQLDatabase {
+    var version: (any SQLDatabaseReportedVersion)? { self.sql.version }
+    var dialect: any SQLDialect { self.sql.dialect }
+    var queryLogLevel: Logger.Level? { self.sql.queryLogLevel }
+
+    func execute(sql query: any SQLExpression, _ onRow: @escaping @Sendable (any SQLRow) -> Void)
+        -> EventLoopFuture<Void>
+    {
+        self.query { $0.sql.execute(sql: query, onRow) }
+    }
+
+    @concurrent
+    func withSession<Value>(_ closure: @escaping @Sendable @concurrent (any SQLDatabase) async throws -> Value)
+        async throws -> Value
+    {
+        try await self.call { database in
+            database.eventLoop.makeFutureWithTask { Transfer(try await closure(database)) }
+        }.get().value
+    }
+}
+
+extension GuardedDatabase: PostgresDatabase {
+    func send(_ request: any PostgresRequest, logger: Logger) -> EventLoopFuture<Void> {
+        self.call { $0.postgres.send(request, logger: logger) }
+    }
+
+    func withConnection<Value>(_ closure: @escaping (PostgresConnection) -> EventLoopFuture<Value>)
+        -> EventLoopFuture<Value>
+    {
+        self.call { $0.postgres.withConnection(closure) }
+    }
+}
+
+extension Database {
+    /// The same database, whose queries end when their connection closes and are refused after a cancellation.
+    ///
+    /// A database of another driver than PostgreSQL's is returned as it is.
+    func guarded(by cancellation: QueryCancellation?) -> any Database {
+        GuardedDatabase(self, cancellation: cancellation) ?? self
+    }
+}
+#endif

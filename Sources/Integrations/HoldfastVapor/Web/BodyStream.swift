@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+
+#if Vapor
+import NIOConcurrencyHelpers
+import NIOCore
+import Vapor
+
+/// The stream of a request's body, which can be read a second time after a middleware has collected it.
+///
+/// A route of Vapor 4 does not tell its limit for bodies, and applies it only to a body that is still a stream. Vapor has
+/// no public way back to the stream, so this type finds it by reflection. If a later Vapor names it differently, the body
+/// stays collected, and only `IdempotencyOptions.maximumBody` limits it. `make vapor` fails then.
+struct BodyStream: Sendable {
+    private let request: Request
+    private let writer: any BodyStreamWriter
+    /// Makes the stream the body of the request again.
+    private let restore: @Sendable () -> Void
+
+    /// Finds the stream before the body is collected; `nil` if the body has arrived in one piece.
+    init?(of request: Request) {
+        guard request.body.data == nil,
+            let storage = (Mirror(reflecting: request).descendant("bodyStorage") as? any LockedValue)?.snapshot(),
+            let writer = Mirror(reflecting: storage.value).descendant("stream") as? any BodyStreamWriter
+        else { return nil }
+        self.request = request
+        self.writer = writer
+        self.restore = storage.restore
+    }
+
+    /// Calls a handler while the collected body is a stream again.
+    func rewound(for handler: () async throws -> Response) async throws -> Response {
+        guard let body = self.request.body.data else { return try await handler() }
+        let eventLoop = self.request.eventLoop
+        let isRead = eventLoop.makePromise(of: Void.self)
+        // The handler need not read the body.
+        defer { isRead.succeed(()) }
+        try await eventLoop.submit {
+            self.restore()
+            // Only an end makes the stream forget its last reader.
+            self.request.body.drain { _ in eventLoop.makeSucceededVoidFuture() }
+            self.writer.write(.end, promise: nil)
+            self.writer.write(.buffer(body), promise: isRead)
+            isRead.futureResult.whenComplete { _ in self.writer.write(.end, promise: nil) }
+        }.get()
+        return try await handler()
+    }
+}
+
+/// A `NIOLockedValueBox` whose type of value is not public.
+private protocol LockedValue {
+    /// Returns the value, and a function that puts it back.
+    func snapshot() -> (value: Any, restore: @Sendable () -> Void)
+}
+
+extension NIOLockedValueBox: LockedValue {
+    fileprivate func snapshot() -> (value: Any, restore: @Sendable () -> Void) {
+        let value = self.withLockedValue { $0 }
+        let restore = Transfer { self.withLockedValue { $0 = value } }
+        return (value, { restore.value() })
+    }
+}
+#endif

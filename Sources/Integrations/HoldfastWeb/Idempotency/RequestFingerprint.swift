@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+
+#if Hummingbird || Vapor
+import HTTPTypes
+import HoldfastCore
+import HoldfastHTTP
+import NIOCore
+
+/// Distinguishes the requests that a client sends with the same key.
+///
+/// It detects mistakes of the client. A short hash is sufficient, because a client that forges a fingerprint only gets its
+/// own earlier response.
+struct RequestFingerprint: Sendable {
+    /// The limit of a body unless the framework's is higher, or the options have one.
+    private static let defaultMaximumBody = 16 << 20
+
+    /// The forms under which a stored response belongs to the request; a new response gets the first.
+    private let forms: [String]
+
+    /// What is stored with a new response.
+    var text: String { self.forms[0] }
+    /// The fingerprint for a record with a hashed name.
+    var hashed: RequestFingerprint { RequestFingerprint(forms: self.forms.map { Credentials.digest(of: [$0]) }) }
+
+    private init(forms: [String]) { self.forms = forms }
+
+    /// Reads the whole body of a request into memory, and hashes it.
+    ///
+    /// - Throws: ``Rejection`` with status 413, or the error of the upload or of the application's fingerprint.
+    init(of exchange: inout some WebExchange, options: IdempotencyOptions) async throws {
+        let limit = options.maximumBody ?? max(Self.defaultMaximumBody, exchange.bodyLimit)
+        guard let body = try await exchange.collectBody(upTo: limit) else {
+            throw Rejection(.contentTooLarge, message: "a request with an Idempotency-Key can have \(limit) bytes")
+        }
+        let line = "\(exchange.method) \(exchange.target)"
+        var forms = ["\(line) \(body.readableBytes) \(Hex.text(of: FNV1a.hash(Array(buffer: body))))"]
+        if let own = try await exchange.ownFingerprint() {
+            forms.insert("\(line) own \(Credentials.digest(of: [own]))", at: 0)
+        }
+        // Holdfast 0.5 has stored only the length of a large body.
+        if let length = exchange.contentLength, length > exchange.bodyLimit { forms.append("\(line) \(length)") }
+        self.forms = forms
+    }
+
+    /// Whether a stored fingerprint is that of the request.
+    func matches(_ stored: String) -> Bool { self.forms.contains(stored) }
+}
+#endif
