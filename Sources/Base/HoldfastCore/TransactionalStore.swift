@@ -12,23 +12,31 @@ package enum CommitRecord: Sendable {
 
 /// A row for the table of values, which replaces the reservation of its key.
 package struct CommittedValue: Sendable {
-    /// The versions of a reservation and of the value, both below those of any tier.
-    package static let reservedVersion: UInt64 = 2
-    package static let version: UInt64 = 3
+    /// The versions of the reservation that the value replaces, and of the value.
+    package struct Versions: Sendable {
+        package let reserved: UInt64
+        package let committed: UInt64
+
+        package init(reserved: UInt64, committed: UInt64) {
+            self.reserved = reserved
+            self.committed = committed
+        }
+    }
 
     package let payload: [UInt8]
     package let key: String
     package let namespace: String
     package let retention: Duration
+    package let versions: Versions
     /// Where the table is; see ``TransactionalStore/database``.
-    package let database: String?
+    package var database: String?
 
-    package init(_ payload: [UInt8], for key: String, in namespace: String, retention: Duration, database: String?) {
+    package init(_ payload: [UInt8], for key: String, in namespace: String, retention: Duration, versions: Versions) {
         self.payload = payload
         self.key = key
         self.namespace = namespace
         self.retention = retention
-        self.database = database
+        self.versions = versions
     }
 }
 

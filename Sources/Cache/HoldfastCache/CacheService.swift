@@ -73,6 +73,8 @@ public final class CacheService: Sendable {
         var feeds: [String: FeedHealth] = [:]
         /// A lock service beside that of the loads, which profiles for operators include.
         var otherLocks: LockService?
+        /// The table of sessions on a Redlock, once a driver has asked for it.
+        var quorumTable: QuorumTable?
     }
 
     struct EndedCache: Sendable { weak var cache: (any ServedCache)? }
@@ -335,6 +337,9 @@ public final class CacheService: Sendable {
 
     /// Whether loads can begin.
     var isRunning: Bool { self.state.withLock { $0.phase == .running } }
+
+    /// Whether a job that is added to ``tasks`` begins now.
+    var runsTasks: Bool { self.state.withLock { $0.phase == .running || $0.phase == .draining } }
 
     func random() -> UInt64 { self.generator.withLock { $0.next() } }
 

@@ -12,8 +12,8 @@ import Synchronization
 final class ValueTable: DurableTable {
     private struct State {
         var warn: WarningSource.Handler?
-        /// When to look again for the table, which is missing and cannot be created.
-        var nextLook: ContinuousClock.Instant?
+        /// When to try again to create the table, after an attempt has failed.
+        var nextAttempt: ContinuousClock.Instant?
     }
 
     static let script = PostgresScript(
@@ -27,7 +27,7 @@ final class ValueTable: DurableTable {
     private static let interval: Duration = .seconds(10)
 
     private let pool: PostgresPool
-    /// Lets the first callers share one installation.
+    /// Lets callers share one search for the table; the command `+` also creates it.
     private let installations: PostgresBatcher
     /// Reads have statements of their own, so that they do not wait for the disk.
     private let reads: PostgresBatcher
@@ -37,7 +37,7 @@ final class ValueTable: DurableTable {
     init(in pool: PostgresPool) {
         self.pool = pool
         self.installations = PostgresBatcher { batch throws(PostgresFailure) in
-            _ = try await pool.installation(of: Self.script)
+            _ = try await pool.installation(of: Self.script, installs: batch.lines.contains("+"))
             return Array(repeating: "", count: batch.count)
         }
         self.reads = PostgresBatcher(in: pool) { batch throws(PostgresFailure) in
@@ -67,23 +67,27 @@ final class ValueTable: DurableTable {
     func onWarning(_ handler: @escaping WarningSource.Handler) { self.state.withLock { $0.warn = handler } }
 
     /// Creates the table if it is missing, and returns whether it is there.
+    ///
+    /// Each call looks for a missing table, because the processes that have found it write only there.
     func install(insisting: Bool) async throws -> Bool {
-        if !insisting, let next = self.state.withLock({ $0.nextLook }), .now < next { return false }
+        let creates = insisting || self.state.withLock { $0.nextAttempt.map { $0 <= .now } ?? true }
         return try await self.pool.reporting {
             do throws(PostgresFailure) {
-                if self.pool.lastInstallation(of: Self.script) == nil { _ = try await self.installations.send([""]) }
-                self.state.withLock { $0.nextLook = nil }
+                if self.pool.lastInstallation(of: Self.script) == nil {
+                    _ = try await self.installations.send([creates ? "+" : "-"])
+                }
+                self.state.withLock { $0.nextAttempt = nil }
                 return true
             } catch {
                 guard Self.obstacles.contains(error.state) else { throw error }
-                self.noteObstacle(error)
+                if creates { self.noteObstacle(error) }
                 return false
             }
         }
     }
 
     private func noteObstacle(_ failure: PostgresFailure) {
-        guard self.state.withLock({ exchange(&$0.nextLook, with: .now + Self.interval) }) == nil else { return }
+        guard self.state.withLock({ exchange(&$0.nextAttempt, with: .now + Self.interval) }) == nil else { return }
         let warn = self.state.withLock { $0.warn } ?? { StandardErrorLog.shared.log($0, at: .warning) }
         warn(
             "a crash would end sessions and idempotency keys, which lack their table: \(self.pool.message(for: failure))"

@@ -1,6 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCache
+import HoldfastRedisClient
+
+extension RedisCacheTier: RestartableTier {
+    /// The `run_id` of a single server.
+    package var serverRun: String? {
+        guard case .one(let master) = self.connection.access.servers else { return nil }
+        return master.connection.report.id
+    }
+}
 
 extension RedisCacheTier: MeasuredTier {
     /// Returns `used_memory` and `maxmemory` of each master that reports them.

@@ -122,6 +122,7 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
         traits.readsVersions = true
         traits.claims = self
         traits.batches = self
+        traits.restarts = self
         traits.replicas = self.connection.configuration.readsFromReplicas ? self : nil
         return traits
     }

@@ -43,7 +43,7 @@ enum LockCommand {
         case .job(_, let retention): "job\t\(resource.name)\t\(Self.text(retention))"
         case .value(let value):
             "value\t\(Hex.text(of: Array(value.key.utf8)))\t\(Self.text(value.retention))\t"
-                + "\(Hex.text(of: Array(value.namespace.utf8)))\t\(CommittedValue.version)\t\(CommittedValue.reservedVersion)"
+                + "\(Hex.text(of: Array(value.namespace.utf8)))\t\(value.versions.committed)\t\(value.versions.reserved)"
         }
     }
 

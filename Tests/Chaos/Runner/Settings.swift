@@ -74,9 +74,6 @@ struct Settings: Sendable {
         if goal == .soak, !namesStores, self.page == nil {
             self.stores = self.previous == nil ? [allStores[Int(self.seed % 3)]] : [.postgres, .redis]
         }
-        guard self.previous == nil || !self.stores.contains(.majority) || self.page != nil else {
-            throw Failure("FROM needs postgres or redis: the previous version has no sessions on Redlock")
-        }
         let isWhole = self.stores == allStores && self.workloads == Workload.allCases && self.days == Soak.Days.allCases
         guard self.page == nil || isWhole else {
             throw Failure(

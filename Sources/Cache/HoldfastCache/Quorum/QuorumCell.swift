@@ -6,9 +6,11 @@ import HoldfastCore
 struct QuorumCell: Sendable {
     private static let magic = Array("HFQ1".utf8)
     private static let maximumWrites = 16
+    /// How much longer than its retention a cell stays, because other servers can have got an older row late.
+    private static let margin: Duration = .seconds(60)
 
     /// The highest ballot that was begun here, and that of the row.
-    var promised: UInt64 = 0
+    private(set) var promised: UInt64 = 0
     var accepted: UInt64 = 0
     /// The ids of the last writes, the last first.
     private(set) var writes: [UInt64] = []
@@ -19,6 +21,15 @@ struct QuorumCell: Sendable {
 
     /// The row, unless it has ended.
     var row: TierEntry { self.timeToLive > .zero ? self.entry : .absent }
+
+    /// The TTL of the cell itself.
+    var timeOnServer: Duration { max(self.retention, .zero) + Self.margin }
+
+    /// Takes the cell with the highest ballot, and keeps it for as long as any of the others could have a row.
+    init(latestOf cells: [QuorumCell]) {
+        self = cells.max { $0.accepted < $1.accepted } ?? QuorumCell(.absent)
+        self.retention = cells.reduce(self.retention) { max($0, $1.retention) }
+    }
 
     /// Reads a cell; other bytes are an empty one.
     init(_ stored: TierEntry) {
@@ -45,9 +56,40 @@ struct QuorumCell: Sendable {
 
     mutating func apply(_ row: DurableRow, id: UInt64) {
         self.writes = [id] + self.writes.prefix(Self.maximumWrites - 1)
-        self.retention = max(row.timeToLive, min(self.retention, CacheLimits.longestLife))
+        self.retention = max(row.timeToLive, self.retention)
         self.entry = row.entry
         self.timeToLive = row.timeToLive
+    }
+
+    /// Promises to accept no lower ballot, and returns whether no ballot as high had been begun.
+    ///
+    /// The row of the round may reach only a minority, so a later removal has to learn its retention here.
+    mutating func promise(_ ballot: UInt64, retaining retention: Duration) -> Bool {
+        guard self.promised < ballot else { return false }
+        self.promised = ballot
+        self.retention = max(self.retention, retention)
+        return true
+    }
+
+    /// Takes the cell of a round, and returns whether no higher ballot had been begun.
+    mutating func accept(_ cell: QuorumCell) -> Bool {
+        guard self.promised <= cell.accepted else { return false }
+        self.replace(by: cell)
+        return true
+    }
+
+    /// Takes a cell that a majority has accepted, and returns whether it is newer than this one.
+    mutating func learn(_ cell: QuorumCell) -> Bool {
+        guard self.accepted < cell.accepted else { return false }
+        self.replace(by: cell)
+        return true
+    }
+
+    private mutating func replace(by cell: QuorumCell) {
+        let old = self
+        self = cell
+        self.promised = max(old.promised, cell.accepted)
+        self.retention = max(old.retention, cell.retention)
     }
 
     /// Returns whether ``writes`` has all writes since an earlier state.

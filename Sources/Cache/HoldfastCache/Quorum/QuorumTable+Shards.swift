@@ -1,104 +1,75 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Holdfast
 import HoldfastCore
 import Synchronization
 
-/// The changes of earlier versions, each of which is on one shard until a read takes it into the table.
-///
-/// While there can be some, a row says nothing without its shard. Each namespace has a *sign*: a row that has a payload
-/// during that time. When no earlier version has been seen for a while, one process reads all keys and clears it.
-extension QuorumTable {
-    /// Reads a key, and so takes its last change into the table.
-    package typealias Adopt = @Sendable (_ key: String) async throws -> Void
+// Holdfast 0.4 and older versions keep each value on one shard. This file moves those values into the table, and can go
+// with the first version that does not open their data.
 
-    private enum Sign: UInt8 {
-        case seen = 1
-        case migrating
+/// Each driver has a *sign*: a row that has a payload while the shards may have changes that the table lacks.
+extension QuorumTable {
+    /// Moves the values of some keys of a driver from their shards into a table.
+    package typealias Move = @Sendable (_ keys: [String], _ namespace: String, QuorumTable) async throws -> Void
+
+    /// What the shards have of a driver.
+    package enum ShardContent: Sendable {
+        /// Changes that the table may lack.
+        case changes
+        /// The originals of values that Holdfast 0.5 has copied into the table.
+        case originals
+        case nothing
+
+        fileprivate init(sign: TierEntry) {
+            let isOfThisVersion = sign.version >= DurableRow.lowestVersion
+            self = sign.payload != nil ? .changes : isOfThisVersion ? .nothing : .originals
+        }
     }
 
     /// The namespace of the signs, which no driver can have.
-    private static let signs = ""
-    private static let checkInterval: Duration = .seconds(60)
-    /// After how long without a change earlier versions count as gone.
-    private static let quietTime: Duration = .seconds(600)
+    static let signs = ""
 
-    /// Looks at a namespace when the service starts, so that its first call does not need the first shard.
-    package func prepare(_ namespace: String, adopting adopt: @escaping Adopt) {
-        // A call repeats this, and gets the error.
-        self.service.tasks.add { _ = try? await self.keysWithReachableShard(among: [], in: namespace, adopting: adopt) }
-    }
-
-    /// Returns the keys that the tier can read, as far as the last calls have shown, and begins a migration that is due.
-    package func keysWithReachableShard(among keys: [String], in namespace: String, adopting adopt: @escaping Adopt)
-        async throws -> [String]
-    {
-        let silent = self.silentServers.withLock { $0 }
-        guard !silent.contains(0) else { return [] }
-        let now = self.service.clock.now
-        if self.nextChecks.withLock({ $0[namespace] ?? .min }) <= now {
-            let sign = try await self.sign(in: namespace)
-            if sign.version == 0 {
-                // Before this version reads the tier, which leaves the same trace.
-                try await self.write(self.tier.wasUsed(for: namespace) ? .seen : nil, in: namespace, replacing: 0)
-            } else if sign.payload != nil, sign.age > Self.quietTime {
-                self.service.tasks.add { await self.migrate(namespace, after: sign.version, adopting: adopt) }
-            }
-            self.nextChecks.withLock { $0[namespace] = now.after(Self.checkInterval) }
+    /// Reads the sign of a driver, and creates it at the first use.
+    package func shardContent(of namespace: String) async throws -> ShardContent {
+        if self.emptiedNamespaces.withLock({ $0.contains(namespace) }) { return .nothing }
+        var sign = try await self.sign(of: namespace)
+        if sign.version == 0 {
+            // Before this version reads the shards, which leaves the same trace.
+            try await self.writeSign(of: namespace, isSet: self.tier.wasUsed(for: namespace), replacing: 0)
+            sign = try await self.sign(of: namespace)
         }
-        return keys.filter { !silent.contains(self.tier.shardIndex(of: $0, in: namespace)) }
+        let content = ShardContent(sign: sign)
+        if content == .nothing { self.emptiedNamespaces.withLock { _ = $0.insert(namespace) } }
+        return content
     }
 
-    /// Records that the tier has a change of an earlier version.
-    package func noteEarlierChange(ofAge age: Duration, in namespace: String) async throws {
-        let sign = try await self.sign(in: namespace)
-        let isRecent = sign.payload == [Sign.seen.rawValue] && sign.age < Self.checkInterval
-        guard sign.payload == nil || age < Self.quietTime && !isRecent else { return }
-        try await self.write(.seen, in: namespace, replacing: sign.version)
-    }
-
-    /// Throws `tierUnavailable` if a shard may have changes that the table lacks.
-    package func requireAllChanges(in namespace: String) async throws {
-        let sign = try await self.sign(in: namespace)
-        guard sign.version == 0 || sign.payload != nil else { return }
-        throw CacheError(.tierUnavailable, "a server is down on which an earlier version may have changed the value")
-    }
-
-    /// Reads all keys and clears the sign, unless another process changes it.
-    private func migrate(_ namespace: String, after version: UInt64, adopting adopt: Adopt) async {
-        var version = version
-        func read(_ keys: [String]) async throws -> Bool {
-            for batch in keys.batches {
-                guard try await self.write(.migrating, in: namespace, replacing: version) else { return false }
-                version += 1
-                for key in batch { try await adopt(key) }
-            }
-            return true
-        }
-        do {
-            // The tier lists no removed keys.
-            guard try await read(self.keys(in: namespace, from: "")),
-                try await read(Self.allKeys(of: self.tier, in: namespace))
-            else { return }
-            try await self.write(nil, in: namespace, replacing: version)
-        } catch {
-            let fields = ["driver": namespace, "error": "\(error)"]
-            self.service.warningLog?.log(
-                "values of an earlier version are not on all servers yet",
-                at: .warning,
-                fields: fields
-            )
-        }
-    }
-
-    private func sign(in namespace: String) async throws -> TierEntry {
+    fileprivate func sign(of namespace: String) async throws -> TierEntry {
         try await self.read([namespace], in: Self.signs)[0]
     }
 
-    @discardableResult
-    private func write(_ sign: Sign?, in namespace: String, replacing version: UInt64) async throws -> Bool {
-        let entry = TierEntry(payload: sign.map { [$0.rawValue] }, version: version + 1)
+    fileprivate func writeSign(of namespace: String, isSet: Bool, replacing version: UInt64) async throws {
+        let entry = TierEntry(payload: isSet ? [1] : nil, version: DurableRow.version(after: version))
         let row = DurableRow(entry, for: namespace, timeToLive: TierReadPurpose.longestStorage, replacing: version)
-        return try await self.write(row, in: Self.signs)
+        _ = try await self.write(row, in: Self.signs)
+    }
+}
+
+extension QuorumFill {
+    /// Moves the values of a driver into the table, and clears its sign; that has to wait while a server is down.
+    mutating func emptyShards(of namespace: String) async throws {
+        let sign = try await self.table.sign(of: namespace)
+        let content = QuorumTable.ShardContent(sign: sign)
+        guard content != .nothing, await self.servers.readMarkers(in: namespace).failures.isEmpty else { return }
+        let all = Array(self.servers.shards.indices)
+        try await self.requireRoom(on: all, for: namespace, of: all, in: namespace)
+        // A shard does not list the keys that were removed there, so the keys of the table are looked up too.
+        for listed in content == .changes ? [QuorumServers.cells(of: namespace), namespace] : [namespace] {
+            for server in all {
+                try await self.servers.forEachBatch(in: listed, on: server) { keys in
+                    try await self.reportProgress()
+                    try await self.move(keys, namespace, self.table)
+                }
+            }
+        }
+        try await self.table.writeSign(of: namespace, isSet: false, replacing: sign.version)
     }
 }

@@ -8,50 +8,52 @@ import Synchronization
 /// A table of which each server of a Redlock has a copy, and which works while a majority answers.
 ///
 /// Each key is a register of CASPaxos (Rystsov, 2018). A change has a majority promise its ballot, and then accept the
-/// row; both steps are conditional writes of a tier. A read takes the row with the highest ballot, and writes it to the
-/// servers that lack it. Each step waits for all servers that are not known to be down, so a row outlives their
-/// replacement one by one.
+/// row; both steps are conditional writes of a tier. A read takes the row with the highest ballot, and has a majority
+/// accept it if the answers differ. Each step asks all servers, and goes on when a majority has answered.
+///
+/// The protocol needs servers that forget nothing. So ``QuorumServers`` gives a server that has restarted no vote until
+/// ``QuorumFill`` has filled it.
 package final class QuorumTable: DurableTable {
-    /// A cell, and its version on a server.
-    private struct Vote: Sendable {
-        let server: Int
-        var version: UInt64
-        var cell: QuorumCell
-    }
+    typealias Reading = QuorumServers.Reading
 
-    /// Another process has changed the cells during a round.
+    /// Another process has begun a round with a higher ballot.
     private struct Overtaken: Error {}
+
+    /// The reply of a server to a step of a round.
+    private enum Vote: Sendable {
+        case granted(Reading)
+        case refused(server: Int)
+
+        var reading: Reading? { if case .granted(let reading) = self { reading } else { nil } }
+    }
 
     /// The beginning of the namespaces of cells, which no cache can have.
     package static let namespacePrefix = "holdfast:values/"
-    /// How long a cell stays at least, so that it refuses the late write of a lower ballot.
-    private static let shortestRetention: Duration = .seconds(60)
-    /// The age from which a row that a minority lacks is no longer on its way there.
-    private static let repairDelay: Duration = .seconds(1)
     private static let pauses = RetrySchedule(base: .milliseconds(2), cap: .milliseconds(250))
-    private static let probeInterval: Duration = .milliseconds(250)
     private static let maximumRounds = 40
 
     let tier: ShardedTier
-    /// The servers that are down; a task of the service waits for each to answer again.
-    let silentServers = Mutex<Set<Int>>([])
-    /// When to read the sign of each namespace again; see `QuorumTable+Shards.swift`.
-    let nextChecks = Mutex<[String: Int64]>([:])
-    let service: CacheService
-
-    private var majority: Int { self.tier.shards.count / 2 + 1 }
+    let servers: QuorumServers
+    let clock: CacheClock
+    /// The drivers of this process.
+    let namespaces = Mutex<Set<String>>([])
+    /// The drivers whose shards are known to have no values; see `QuorumTable+Shards.swift`.
+    let emptiedNamespaces = Mutex<Set<String>>([])
 
     /// Creates a table on the servers of a tier.
     package init(on tier: ShardedTier, of service: CacheService) {
         self.tier = tier
-        self.service = service
+        self.servers = QuorumServers(of: tier, service: service)
+        self.clock = service.clock
     }
 
     package func read(_ keys: [String], in namespace: String) async throws -> [TierEntry] {
+        let readings = try await self.servers.readQuorum(keys, in: namespace)
         var rows: [TierEntry] = []
-        for (key, votes) in zip(keys, try await self.votes(on: keys, in: namespace)) {
-            var cell = Self.latest(among: votes)
-            if !self.isSettled(votes) { cell = try await self.change(key, in: namespace) { _ in } }
+        for (index, key) in keys.enumerated() {
+            let cells = readings.map { $0.cells[index] }
+            var cell = QuorumCell(latestOf: cells)
+            if !self.isSettled(cells) { cell = try await self.change(key, in: namespace) { _ in } }
             rows.append(cell.row)
         }
         return rows
@@ -76,20 +78,13 @@ package final class QuorumTable: DurableTable {
     /// Returns all keys at once, because the servers list them in no order.
     package func keys(in namespace: String, from start: String) async throws -> [String] {
         guard start.isEmpty else { return [] }
-        let lists = try await self.ask(self.tier.shards.indices) { _, tier in
-            try await Self.allKeys(of: tier, in: Self.cells(of: namespace))
+        var keys: Set<String> = []
+        for voter in try await self.servers.readQuorum([], in: namespace) {
+            try await self.servers.forEachBatch(in: QuorumServers.cells(of: namespace), on: voter.server) {
+                keys.formUnion($0)
+            }
         }
-        return Array(Set(lists.joined()))
-    }
-
-    static func allKeys(of tier: any CacheTier, in namespace: String) async throws -> [String] {
-        var page = TierKeyPage(keys: [], next: nil)
-        var keys: [String] = []
-        repeat {
-            page = try await tier.keys(in: namespace, prefix: "", after: page.next)
-            keys += page.keys
-        } while page.next != nil
-        return keys
+        return Array(keys)
     }
 
     package func clear(_ keys: [String], in namespace: String) async throws {
@@ -110,130 +105,144 @@ package final class QuorumTable: DurableTable {
         }
     }
 
+    /// Returns the cell of a key that a server can be filled with.
+    ///
+    /// A round that is open may count on a vote that this server has forgotten, so a higher ballot ends it first.
+    func finalCell(of key: String, in namespace: String, among cells: [QuorumCell]) async throws -> QuorumCell {
+        let latest = QuorumCell(latestOf: cells)
+        if self.isSettled(cells), cells.allSatisfy({ $0.promised <= latest.accepted }) { return latest }
+        return try await self.retryingRounds {
+            let readings = try await self.servers.readQuorum([key], in: namespace)
+            return try await self.runRound(on: key, in: namespace, after: readings, retaining: .zero) { _ in }
+        }
+    }
+
     // MARK: - Rounds
 
     /// Has a majority accept a change of the latest cell, and returns the result.
     private func change(_ key: String, in namespace: String, by change: (inout QuorumCell) throws -> Void) async throws
         -> QuorumCell
     {
+        try await self.retryingRounds {
+            let readings = try await self.servers.readQuorum([key], in: namespace)
+            let cells = readings.map { $0.cells[0] }
+            let latest = QuorumCell(latestOf: cells)
+            var changed = latest
+            try change(&changed)
+            if changed.writes == latest.writes, self.isSettled(cells) { return latest }
+            return try await self.runRound(
+                on: key,
+                in: namespace,
+                after: readings,
+                retaining: changed.retention,
+                by: change
+            )
+        }
+    }
+
+    private func retryingRounds(_ round: () async throws -> QuorumCell) async throws -> QuorumCell {
         do {
             return try await Self.pauses.retrying(
                 attempts: Self.maximumRounds,
                 while: { $0 is Overtaken },
-                sleep: self.service.clock.sleep,
-                { try await self.runRound(on: key, in: namespace, by: change) }
+                sleep: self.clock.sleep,
+                round
             )
         } catch is Overtaken {
             throw CacheError.contention
         }
     }
 
-    private func runRound(on key: String, in namespace: String, by change: (inout QuorumCell) throws -> Void)
-        async throws
-        -> QuorumCell
-    {
-        var votes = try await self.votes(on: [key], in: namespace)[0]
-        var cell = Self.latest(among: votes)
-        let writes = cell.writes
-        try change(&cell)
-        if cell.writes == writes, self.isSettled(votes) { return cell }
+    private func runRound(
+        on key: String,
+        in namespace: String,
+        after readings: [Reading],
+        retaining retention: Duration,
+        by change: (inout QuorumCell) throws -> Void
+    ) async throws -> QuorumCell {
         // The time keeps ballots growing when cells expire. Of equal ballots, only one gets a majority of promises.
-        let ballot = votes.reduce(UInt64(clamping: WallClock.microseconds)) { max($0, $1.cell.promised + 1) }
-        for index in votes.indices { votes[index].cell.promised = ballot }
-        votes = try await self.store(votes, for: key, in: namespace)
-        cell.promised = ballot
+        let ballot = readings.reduce(UInt64(clamping: WallClock.microseconds)) { max($0, $1.cells[0].promised + 1) }
+        // Without a majority of filled servers, all that have answered vote.
+        let needsFilled = readings.allSatisfy(\.isFilled)
+        let promises = try await self.collectVotes(on: key, in: namespace, after: readings, needsFilled: needsFilled) {
+            $0.promise(ballot, retaining: retention)
+        }
+        var known = promises.map { $0.cells[0] }
+        // The majority that has promised can then lack a row that only one server still has.
+        if !needsFilled { known += readings.map { $0.cells[0] } }
+        var cell = QuorumCell(latestOf: known)
+        try change(&cell)
         cell.accepted = ballot
-        for index in votes.indices { votes[index].cell = cell }
-        _ = try await self.store(votes, for: key, in: namespace)
+        _ = try await self.collectVotes(on: key, in: namespace, after: promises, needsFilled: needsFilled) { [cell] in
+            $0.accept(cell)
+        }
         return cell
     }
 
-    private static func latest(among votes: [Vote]) -> QuorumCell {
-        votes.map(\.cell).max { $0.accepted < $1.accepted } ?? QuorumCell(.absent)
-    }
-
-    /// Returns whether a majority has the latest cell, and no server is due to get it.
-    private func isSettled(_ votes: [Vote]) -> Bool {
-        let latest = Self.latest(among: votes)
-        let count = votes.count { $0.cell.accepted == latest.accepted }
-        return count == votes.count || count >= self.majority && latest.row.age < Self.repairDelay
-    }
-
-    // MARK: - Servers
-
-    private static func cells(of namespace: String) -> String {
-        Self.namespacePrefix + Hex.text(of: SHA256.hash(Array(namespace.utf8))).prefix(16)
-    }
-
-    /// Returns the votes of at least a majority for each key.
-    private func votes(on keys: [String], in namespace: String) async throws -> [[Vote]] {
-        let answers = try await self.ask(self.tier.shards.indices) { server, tier in
-            try await tier.read(keys, in: Self.cells(of: namespace), for: .storage).entries.map {
-                Vote(server: server, version: $0.version, cell: QuorumCell($0))
-            }
+    /// Makes one step of a round on all servers, and returns the cells of the majority that has agreed.
+    private func collectVotes(
+        on key: String,
+        in namespace: String,
+        after readings: [Reading],
+        needsFilled: Bool,
+        step: @escaping @Sendable (inout QuorumCell) -> Bool
+    ) async throws -> [Reading] {
+        let servers = self.servers
+        @Sendable func granted(among votes: [Vote]) -> [Reading] {
+            votes.compactMap(\.reading).filter { $0.isFilled || !needsFilled }
         }
-        return keys.indices.map { index in answers.map { $0[index] } }
-    }
-
-    /// Writes the cells that have not changed, which must be a majority, and returns them.
-    private func store(_ votes: [Vote], for key: String, in namespace: String) async throws -> [Vote] {
-        let stored = try await self.ask(votes.map(\.server)) { server, tier -> Vote? in
-            guard var vote = votes.first(where: { $0.server == server }) else { return nil }
-            let write = TierWrite(
-                key: key,
-                payload: vote.cell.encoded,
-                timeToLive: max(vote.cell.retention, Self.shortestRetention),
-                condition: .version(vote.version)
-            )
-            let reply = try await tier.write([write], in: Self.cells(of: namespace)).first
-            guard case .written(let version)? = reply else { return nil }
-            vote.version = version
-            return vote
-        }.compactMap(\.self)
-        guard stored.count >= self.majority else { throw Overtaken() }
-        return stored
-    }
-
-    /// Calls servers at the same time, and returns the replies of at least a majority.
-    private func ask<Reply: Sendable>(
-        _ servers: some Collection<Int> & Sendable,
-        call: @escaping @Sendable (_ server: Int, any CacheTier) async throws -> Reply
-    ) async throws -> [Reply] {
-        let answering = self.silentServers.withLock { Set(servers).subtracting($0) }
-        return try await withThrowingTaskGroup(of: Reply.self) { group in
-            for server in servers where answering.contains(server) || answering.count < self.majority {
-                group.addTask { try await self.ask(server: server, call: call) }
-            }
-            var replies: [Reply] = []
-            var failure: any Error = Overtaken()
-            while let result = await group.nextResult() {
-                do { replies.append(try result.get()) } catch { failure = error }
-            }
-            guard replies.count >= self.majority else { throw failure }
-            return replies
+        // When one of the last majority refuses, the round ends without waiting for a server that may be silent.
+        @Sendable func isOvertaken(by vote: Vote) -> Bool {
+            guard case .refused(let server) = vote else { return false }
+            return readings.contains { $0.server == server }
         }
-    }
-
-    private func ask<Reply>(server: Int, call: (Int, any CacheTier) async throws -> Reply) async throws -> Reply {
-        do {
-            let reply = try await call(server, self.tier.shards[server].tier)
-            self.silentServers.withLock { _ = $0.remove(server) }
-            return reply
-        } catch let error as CacheError where error.code == .tierUnavailable {
-            if self.silentServers.withLock({ $0.insert(server).inserted }) {
-                let fields = ["server": self.tier.shards[server].name, "error": "\(error)"]
-                self.service.warningLog?.log("a server of sessions does not answer", at: .warning, fields: fields)
-                self.service.tasks.add { await self.awaitAnswer(of: server) }
+        let answers = await servers.ask(
+            until: { granted(among: $0).count >= servers.majority || $0.contains(where: isOvertaken) },
+            call: { server -> Vote in
+                let known = readings.first { $0.server == server }
+                do {
+                    let reading = try await servers.update(key, in: namespace, on: server, after: known, change: step)
+                    return reading.map(Vote.granted) ?? .refused(server: server)
+                } catch let error as CacheError where error.code == .conflict {
+                    return .refused(server: server)
+                }
             }
-            throw error
-        }
+        )
+        let majority = granted(among: answers.replies)
+        if majority.count >= servers.majority { return majority }
+        let hasRefusal = answers.replies.contains { $0.reading == nil }
+        if let failure = answers.failures.first, !hasRefusal { throw failure }
+        throw Overtaken()
     }
 
-    private func awaitAnswer(of server: Int) async {
-        while (try? await self.service.clock.sleep(for: Self.probeInterval)) != nil,
-            self.silentServers.withLock({ $0.contains(server) })
-        {
-            _ = try? await self.ask(server: server) { try await $1.read([], in: Self.cells(of: ""), for: .storage) }
+    /// Returns whether a majority has the latest cell.
+    private func isSettled(_ cells: [QuorumCell]) -> Bool {
+        let latest = cells.map(\.accepted).max()
+        return cells.count { $0.accepted == latest } >= self.servers.majority
+    }
+}
+
+extension CacheService {
+    /// Returns the table on the servers of a Redlock, which this service keeps filled from now on.
+    ///
+    /// - Parameters:
+    ///   - tier: The tier of the service.
+    ///   - namespace: The name of a driver.
+    ///   - move: Moves values of Holdfast 0.4 into the table.
+    /// - Returns: The table, which all drivers of the service share.
+    package func quorumTable(on tier: ShardedTier, for namespace: String, moving move: @escaping QuorumTable.Move)
+        -> QuorumTable
+    {
+        let fresh = QuorumTable(on: tier, of: self)
+        let table = self.state.withLock { state in
+            let table = state.quorumTable ?? fresh
+            state.quorumTable = table
+            return table
         }
+        table.namespaces.withLock { _ = $0.insert(namespace) }
+        if table === fresh {
+            self.tasks.add { [weak self] in await QuorumFill.watch(table, moving: move, log: self?.warningLog) }
+        }
+        return table
     }
 }

@@ -4,7 +4,7 @@
 package protocol VolatileTier: CacheTier {
     /// Returns the table for values that cannot be loaded again; `nil` if it cannot be created.
     ///
-    /// Unless the caller insists, that answer can be some seconds old.
+    /// Unless the caller insists, it tries to create the table only every few seconds.
     func durableTable(insisting: Bool) async throws -> (any DurableTable)?
 }
 
@@ -50,6 +50,10 @@ extension CacheError {
 package struct DurableRow: Sendable {
     /// The version of the rows that were cleared, which says nothing about their order.
     package static let clearedVersion: UInt64 = 1
+    /// The lowest version of a new row.
+    ///
+    /// It is above the versions of all tiers, because Holdfast 0.5 prefers an entry of the tier with a higher version.
+    package static let lowestVersion: UInt64 = 1 << 60
 
     package let key: String
     package let entry: TierEntry
@@ -62,5 +66,13 @@ package struct DurableRow: Sendable {
         self.entry = entry
         self.timeToLive = timeToLive
         self.expected = expected
+    }
+
+    /// Returns the version of a row that replaces another one.
+    ///
+    /// The step is random, because a table recognises a repeated write by its version.
+    package static func version(after version: UInt64) -> UInt64 {
+        let usual = Self.lowestVersion..<4 * Self.lowestVersion
+        return (usual.contains(version) ? version : usual.lowerBound) + .random(in: 1...1 << 36)
     }
 }

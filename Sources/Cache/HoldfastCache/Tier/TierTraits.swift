@@ -41,6 +41,8 @@ public struct TierTraits: Sendable {
     package var batches: (any BatchInvalidatingTier)?
     /// Has a table for values that must not be lost.
     package var durability: (any VolatileTier)?
+    /// Tells when its server has restarted; only the shards of a Redlock are asked.
+    package var restarts: (any RestartableTier)?
     /// Whether a read for ``TierReadPurpose/versions`` leaves out the values.
     package var readsVersions = false
 

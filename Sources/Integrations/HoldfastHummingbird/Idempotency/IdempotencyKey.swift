@@ -28,7 +28,7 @@ import NIOCore
 /// repeat run it again. A store that takes no writes refuses the request before its handler.
 ///
 /// The names of locks and records contain a hash of the client's ID and its key. Records with the plain names of earlier
-/// versions are read too; see ``IdempotencyOptions/usesPlainNames``.
+/// versions are read too. A stored response that cannot be decoded gives 500, and the handler does not run.
 ///
 /// The handler may have had its effect, so no error of Holdfast that it throws has `Retry-After`. In an outage, a
 /// cache's `set`, removal or invalidation does not throw in the handler, and a driver's `set` or `remove` waits for up

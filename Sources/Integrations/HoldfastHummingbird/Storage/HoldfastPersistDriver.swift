@@ -19,9 +19,9 @@ public import Hummingbird
 /// Guarantees:
 ///
 /// - A value is as durable as the server. With a `PostgresCacheTier` or a `FileCacheTier`, it is in a table that is
-///   flushed to disk and never evicted, which doubles the round trips of each call. A tier that wraps them has no table.
-///   The driver of a service with a Redlock keeps it on all servers, and needs a majority. The first write to a Redis
-///   that evicts keys logs a warning.
+///   flushed to disk and never evicted. A key without a row takes another round trip, to the tier. A tier that wraps them
+///   has no table, so do not use it beside them. The driver of a service with a Redlock keeps a value on all servers, and
+///   needs a majority. The first write to a Redis that evicts keys logs a warning.
 /// - If several tasks or processes call ``create(key:value:expires:)`` for the same key, only one call succeeds. The
 ///   others throw `PersistError.duplicate`. The key can be created again when its value has expired or was removed.
 /// - ``set(key:value:expires:)`` without `expires` keeps the expiration time of the current value.
@@ -29,8 +29,8 @@ public import Hummingbird
 ///   (``sessionPrefix``). `create` can use the key again.
 /// - If several tasks or processes call ``take(key:as:)`` for the same key, only one of them gets the value.
 ///
-/// The tier stores a new value under a hash of its key. A value that an earlier version has stored under the plain key
-/// stays there until it ends, so that both versions see its changes and its removal; see ``usesPlainNames``.
+/// A new value is stored under a hash of its key. A value that Holdfast 0.1 has stored under the plain key stays there
+/// until it ends.
 ///
 /// If the tier does not respond, calls throw `CacheError` with code `tierUnavailable`. It is then unknown whether a
 /// change took effect.
@@ -45,9 +45,9 @@ public import Hummingbird
 /// Values are JSON of at most 8 MiB, and keys have at most 1,024 bytes. A value without an expiration time is kept for
 /// ten years. Reading a value as another type returns `nil`. A `FallbackTier` is refused.
 ///
-/// On Redlock, programs of 0.4 keep each value on one shard. When they have changed nothing for ten minutes, a process
-/// that uses the driver copies those values to all servers. Until then most calls throw `tierUnavailable` while a
-/// server is down. They also do for a driver that has never reached the server whose address sorts first.
+/// On Redlock, a running service fills a server that is new or has restarted, and moves the values of Holdfast 0.4 to all
+/// servers. Until then, calls can throw `tierUnavailable` while another server is down. They also do for a driver that
+/// has never reached the server whose address sorts first.
 public struct HoldfastPersistDriver: PersistDriver {
     /// The maximum time to live of a value, and the default for values without an expiration time: ten years.
     public static let longestLife: Duration = ValueStore.longestLife
@@ -58,8 +58,8 @@ public struct HoldfastPersistDriver: PersistDriver {
     public var name: String { self.values.name }
     /// Whether new values are stored under their keys instead of hashes of them.
     ///
-    /// Set it while programs with an earlier version of Holdfast use the same values, because they know only plain keys.
-    /// Values under both names are read whatever this setting is.
+    /// Only Holdfast 0.1 needs plain keys. Values under both names are read whatever this setting is.
+    @available(*, deprecated, message: "remove it; values under plain keys are still found")
     public var usesPlainNames: Bool {
         get { self.values.usesPlainNames }
         set { self.values.usesPlainNames = newValue }
@@ -196,7 +196,7 @@ public struct HoldfastPersistDriver: PersistDriver {
 
     /// Removes all values for all processes, for example to end all sessions after a leak.
     ///
-    /// The call takes one round trip for any number of values, and with a table four more for each 512.
+    /// The call takes one round trip for any number of values, and with a table two more for each 512.
     ///
     /// The command `holdfast cache invalidate` is no replacement: it does not reach a table, and its effect can end after
     /// 31 days.

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Vapor
-import HoldfastCache
 import HoldfastCore
 import HoldfastWeb
 public import Vapor
@@ -13,63 +12,59 @@ extension Application.Sessions.Provider {
     /// Keeps sessions in the store of `app.holdfast`, as durably as that can.
     ///
     /// Each request reads the store, so a logout counts for all replicas at once, and a request in flight does not undo it.
-    /// A request that does not change its session writes it only once a minute. While the store is down, requests with a
-    /// session get 503.
+    /// A request writes only the keys of its session that it has changed. One that changes none prolongs the session, at
+    /// most once a minute. While the store is down, requests with a session get 503.
     ///
     /// - Parameter lifetime: How long a session lasts without a request.
     /// - Returns: The provider, for `app.sessions.use`.
     public static func holdfast(lifetime: Duration) -> Self {
         Self { app in
             app.sessions.use { app in
-                HoldfastSessions(store: Result { try app.holdfast.valueStore("sessions") }, lifetime: lifetime)
+                HoldfastSessions(
+                    store: Result { SessionStore(try app.holdfast.valueStore("sessions"), lifetime: lifetime) }
+                )
             }
         }
     }
 }
 
 private struct HoldfastSessions: AsyncSessionDriver {
-    /// The session of a request as it was read, unless it is due for a renewal.
-    private struct Unchanged: StorageKey { typealias Value = SessionData }
+    /// The session of a request as it was read.
+    private struct Original: StorageKey { typealias Value = SessionStore.Session }
 
     private static let idBytes = 32
 
     /// A provider cannot throw, so a service without a tier fails the requests.
-    let store: Result<ValueStore, any Error>
-    let lifetime: Duration
+    let store: Result<SessionStore, any Error>
 
     @concurrent
     func createSession(_ data: SessionData, for request: Request) async throws -> SessionID {
         let id = Hex.text(of: (0..<Self.idBytes).map { _ in UInt8.random(in: .min ... .max) })
-        try await ValueStore.afterEffect {
-            _ = try await self.store.get().create(key: id, value: data, expires: self.lifetime)
-        }
+        try await self.store.get().replace(id, by: data.snapshot)
         return SessionID(string: id)
     }
 
     @concurrent
     func readSession(_ id: SessionID, for request: Request) async throws -> SessionData? {
-        guard Self.isOurs(id),
-            let (data, ttl) = try await self.store.get().getWithTTL(key: id.string, as: SessionData.self)
-        else { return nil }
-        let age = self.lifetime - (ttl ?? .zero)
-        if age < min(self.lifetime / 10, .seconds(60)) { request.storage[Unchanged.self] = data }
-        return data
+        guard Self.isOurs(id), let session = try await self.store.get().read(id.string) else { return nil }
+        request.storage[Original.self] = session
+        return SessionData(initialData: session.data)
     }
 
     @concurrent
     func updateSession(_ id: SessionID, to data: SessionData, for request: Request) async throws -> SessionID {
-        guard request.storage[Unchanged.self] != data else { return id }
-        do {
-            try await self.store.get().set(key: id.string, value: data, expires: self.lifetime)
-        } catch let error as CacheError where error.underlying is EndedSession {
-            // A logout has overtaken the request. The next one finds no session, and gets a new ID.
+        let store = try self.store.get()
+        if let original = request.storage[Original.self], original.id == id.string {
+            request.storage[Original.self] = try await store.save(data.snapshot, over: original, logger: request.logger)
+        } else {
+            try await store.replace(id.string, by: data.snapshot)
         }
         return id
     }
 
     @concurrent
     func deleteSession(_ id: SessionID, for request: Request) async throws {
-        if Self.isOurs(id) { try await self.store.get().remove(key: id.string) }
+        if Self.isOurs(id) { try await self.store.get().remove(id.string) }
     }
 
     /// A cookie of another driver, or any other text, is no session.

@@ -18,9 +18,9 @@ package struct Idempotency: Sendable {
         self.store = store
         self.options = options
         self.locks = locks
-        if var values = store as? ValueStore, values.usesPlainNames || options.usesPlainNames {
+        if var values = store as? ValueStore, values.usesPlainNames || options.keepsPlainNames {
             values.usesPlainNames = true
-            self.options.usesPlainNames = true
+            self.options.keepsPlainNames = true
             self.store = values
         }
     }

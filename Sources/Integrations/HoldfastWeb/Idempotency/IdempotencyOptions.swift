@@ -35,9 +35,13 @@ public struct IdempotencyOptions: Sendable {
     public var storeRetryTime: Duration = .seconds(10)
     /// Whether the names of locks and records contain the client's ID and its key as text instead of a hash.
     ///
-    /// Set it while programs with an earlier version of Holdfast handle the same requests, because they know only these
-    /// names. It also applies if `HoldfastPersistDriver.usesPlainNames` is set.
-    public var usesPlainNames = false
+    /// Only Holdfast 0.1 needs these names. It also applies if `HoldfastPersistDriver.usesPlainNames` is set.
+    @available(*, deprecated, message: "remove it; responses under plain names are still found")
+    public var usesPlainNames: Bool {
+        get { self.keepsPlainNames }
+        set { self.keepsPlainNames = newValue }
+    }
+    package var keepsPlainNames = false
     /// Returns whether a response with a status is final, so that repeated requests get the same response.
     ///
     /// By default, all statuses below 500 are final, except those that ask the client to log in, to wait or to try

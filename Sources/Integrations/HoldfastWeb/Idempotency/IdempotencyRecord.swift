@@ -13,14 +13,14 @@ struct IdempotencyRecord: Sendable {
         let key: String
         let fingerprint: RequestFingerprint
 
-        /// The resource that earlier versions lock, whatever their driver is.
+        /// The resource that stands for the key, whatever the driver is.
         var resource: Resource { Resource(escaping: "idempotency/\(self.key)") }
     }
 
     enum State<Response: WebResponse> {
         case handled(Response)
-        /// No response; with a ``ValueStore``, the name that it will get.
-        case open(StoredValue?)
+        /// No response; with a ``ValueStore``, the entry that it will replace.
+        case open(Reservation?)
     }
 
     /// How long the record that a request has begun stays, unless its response replaces it.
@@ -37,7 +37,7 @@ struct IdempotencyRecord: Sendable {
     var name: Name { self.names[0] }
 
     private var names: [Name] {
-        (self.options.usesPlainNames ? [self.plain, self.hashed] : [self.hashed, self.plain]).compactMap(\.self)
+        (self.options.keepsPlainNames ? [self.plain, self.hashed] : [self.hashed, self.plain]).compactMap(\.self)
     }
 
     /// Returns the stored response to an earlier request, or `nil` if there is none.
@@ -46,14 +46,28 @@ struct IdempotencyRecord: Sendable {
         return if case .handled(let response) = state { response } else { nil }
     }
 
+    /// Returns the stored response to a request that has not got its lock; if the store fails, it throws that refusal.
+    func replay<Response: WebResponse>(orThrow refusal: any Error) async throws -> Response? {
+        do { return try await self.replay() } catch let failure as Rejection
+            where failure.httpStatus == .serviceUnavailable
+        {
+            throw refusal
+        }
+    }
+
     /// Records that the request has begun, unless it was handled.
     ///
     /// So a store that takes no write refuses the request.
     func begin<Response>() async throws -> State<Response> { try await self.read(begins: true) }
 
-    /// Makes a call of the store, and turns its failure into a response that asks for a repeat.
+    /// Makes a call of the store, and turns its failure into a response that asks for a repeat if that can help.
     func asking<Reply>(_ call: () async throws -> Reply) async throws -> Reply {
-        do { return try await call() } catch  where !(error is CancellationError) {
+        do {
+            return try await call()
+        } catch  where error is DecodingError || (error as? CacheError)?.code == .undecodable {
+            self.logger.error("the response to an Idempotency-Key cannot be decoded", metadata: ["error": "\(error)"])
+            throw Rejection(.internalServerError, message: "the stored response to this Idempotency-Key cannot be read")
+        } catch  where !(error is CancellationError) {
             self.logger.warning("the store of idempotency keys has failed", metadata: ["error": "\(error)"])
             throw Rejection.unavailable("requests cannot be looked up or recorded")
         }
@@ -67,7 +81,7 @@ struct IdempotencyRecord: Sendable {
                 try await driver.findFirst(KeptResponse.self, of: names.map(\.key), reservingFor: time)
             }) {
             case .value(let kept, let index): return .handled(try kept.replay(to: names[index].fingerprint))
-            case .vacancy(let name): return .open(name)
+            case .vacancy(let reservation): return .open(reservation)
             }
         }
         for name in names {

@@ -9,14 +9,9 @@ import HoldfastHTTP
 import NIOCore
 import Synchronization
 
-/// Handles one request with an idempotency key: takes its locks, records its beginning, runs it, and stores its response.
+/// Handles one request with an idempotency key: takes its lock, records its beginning, runs it, and stores its response.
 final class KeyedRequest<Exchange: WebExchange>: Sendable {
     typealias Response = Exchange.Response
-
-    private struct Lock {
-        let resource: Resource
-        var mode = LockMode.exclusive
-    }
 
     private let exchange: Exchange
     private let record: IdempotencyRecord
@@ -39,45 +34,37 @@ final class KeyedRequest<Exchange: WebExchange>: Sendable {
             }
         } catch  where !self.hasLocked.load(ordering: .relaxed) {
             // A stored response needs no lock, which a process that has died can still hold.
-            guard let response: Response = try await self.record.replay() else { throw error }
+            guard let response: Response = try await self.record.replay(orThrow: error) else { throw error }
             return response
         }
     }
 
-    /// The lock of the key for this driver, and those that exclude earlier versions.
-    private var locks: [Lock] {
-        var locks = [Lock(resource: self.record.hashed.resource)]
-        if let driver = self.record.store as? ValueStore,
-            self.requests.locks.capabilities.modes.contains(.shared)
-        {
-            let own = Credentials.digest(of: [driver.name, self.record.hashed.key, "driver"])
-            locks = [
-                Lock(resource: Resource(escaping: "idempotency/\(own)")),
-                Lock(resource: locks[0].resource, mode: .shared),
-            ]
+    /// The lock of the key, and with plain names also the lock of that name.
+    private var locks: [Resource] {
+        var own = self.record.hashed.resource
+        // Drivers do not exclude each other. Holdfast 0.5 makes that distinction only on a store with shared locks.
+        if let driver = self.record.store as? ValueStore, self.requests.locks.capabilities.modes.contains(.shared) {
+            let digest = Credentials.digest(of: [driver.name, self.record.hashed.key, "driver"])
+            own = Resource(escaping: "idempotency/\(digest)")
         }
-        if self.options.usesPlainNames, let plain = self.record.plain { locks.append(Lock(resource: plain.resource)) }
-        return locks
+        guard self.options.keepsPlainNames, let plain = self.record.plain else { return [own] }
+        return [own, plain.resource]
     }
 
-    private func respond(under locks: ArraySlice<Lock>, holding leases: [Lease]) async throws -> Response {
+    private func respond(under locks: ArraySlice<Resource>, holding leases: [Lease]) async throws -> Response {
         guard let lock = locks.first else { return try await self.respond(holding: leases) }
         let options = LockOptions(waitLimit: .zero, lease: self.options.lease, label: "idempotency key")
-        return try await self.requests.respond(under: lock.resource, mode: lock.mode, options: options) { lease in
+        return try await self.requests.respond(under: lock, mode: .exclusive, options: options) { lease in
             try await self.respond(under: locks.dropFirst(), holding: leases + [lease])
         }
     }
 
     private func respond(holding leases: [Lease]) async throws -> Response {
-        if !self.options.usesPlainNames, let plain = self.record.plain?.resource {
-            // An earlier version may be handling the request. Acquiring its lock would show the name to operators.
-            guard try await self.requests.locks.status(of: plain).holders.isEmpty else { throw self.requests.busy }
-        }
         self.hasLocked.store(true, ordering: .relaxed)
         switch try await self.record.begin() as IdempotencyRecord.State<Response> {
         case .handled(let response): return response
-        case .open(let place):
-            return try await self.run(offering: RequestCompletion(of: self.record, at: place, under: leases))
+        case .open(let reservation):
+            return try await self.run(offering: RequestCompletion(of: self.record, over: reservation, under: leases))
         }
     }
 

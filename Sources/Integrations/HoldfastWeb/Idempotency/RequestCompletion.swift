@@ -68,15 +68,15 @@ package final class RequestCompletion: Sendable {
 
     private let record: IdempotencyRecord
     /// Where the response belongs; `nil` with another driver.
-    private let place: StoredValue?
+    private let reservation: Reservation?
     fileprivate let leases: [Lease]
     /// There are several if the handler repeats its transaction.
     private let attempts = Mutex<[Attempt]>([])
     private let unsent = Mutex<KeptResponse?>(nil)
 
-    init(of record: IdempotencyRecord, at place: StoredValue?, under leases: [Lease]) {
+    init(of record: IdempotencyRecord, over reservation: Reservation?, under leases: [Lease]) {
         self.record = record
-        self.place = place
+        self.reservation = reservation
         self.leases = leases
     }
 
@@ -104,7 +104,7 @@ package final class RequestCompletion: Sendable {
             )
         }
         let kept = KeptResponse(fingerprint: self.record.name.fingerprint, head: response.head, body: body)
-        let value = try await self.place?.committedValue(for: ValueChange(to: kept, expires: options.keptFor))
+        let value = try await self.reservation?.committedValue(for: ValueChange(to: kept, expires: options.keptFor))
         let commit = PendingCommit {
             guard let value else {
                 throw LockError(.unsupported, "only a HoldfastPersistDriver has a table for responses")
@@ -121,7 +121,8 @@ package final class RequestCompletion: Sendable {
 
     /// Answers a request whose completion was sent: it has succeeded if and only if the table has a response.
     func response<Response: WebResponse>(after ending: Result<Response, any Error>) async throws -> Response {
-        guard let kept = try await self.record.asking({ try await self.place?.readRow(as: KeptResponse.self) }) else {
+        guard let kept = try await self.record.asking({ try await self.reservation?.readRow(as: KeptResponse.self) })
+        else {
             _ = try ending.get()
             self.record.logger.error("a handler has returned, but its transaction has not committed")
             throw Rejection(.internalServerError, message: "the transaction of the request has not committed")

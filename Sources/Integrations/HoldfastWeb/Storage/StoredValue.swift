@@ -4,10 +4,10 @@
 import HoldfastCache
 import HoldfastCore
 
-/// The state of one name of a ``ValueStore`` in its tier.
+/// The state of one name of a ``ValueStore`` in its table or tier.
 ///
-/// It contains the value, if there is one, and the version that makes a later write conditional. The tier stores values
-/// in the format of cache entries, so `holdfast cache` shows them.
+/// It contains the value, if there is one, and the version that makes a later write conditional. Values have the
+/// format of cache entries, so `holdfast cache` shows those in a tier.
 struct StoredValue: Sendable {
     /// The form of entries with hashed names.
     ///
@@ -20,7 +20,7 @@ struct StoredValue: Sendable {
     private static let padding = String(repeating: ".", count: 200)
 
     private let slot: ValueStorage.Slot
-    private let storage: ValueStorage
+    let storage: ValueStorage
     /// The value as JSON, or `nil` if there is no valid value.
     private(set) var value: ArraySlice<UInt8>?
     /// The remaining time to live of the value, or `nil` if it has no expiration time.
@@ -40,7 +40,7 @@ struct StoredValue: Sendable {
     /// The version of the key, which a key without a value has too.
     var version: UInt64 { self.slot.entry.version }
 
-    var hasTable: Bool { self.slot.row != nil }
+    var hasTable: Bool { self.slot.rowVersion != nil }
     /// The change that removes the value.
     var removal: ValueChange { ValueChange(payload: nil, ttl: .zero, keptFor: self.slot.entry.removalTTL) }
 
@@ -61,53 +61,45 @@ struct StoredValue: Sendable {
         guard !self.isInvalidated else { return }
         self.value = envelope.payload
         self.timeToLive = envelope.freshFor == .max ? nil : .nanoseconds(envelope.freshFor) - entry.age
-        self.writtenAfter = SeenVersions(entityTag: envelope.entityTag).plain
+        self.writtenAfter = self.slot.entry.versionOfPlainName
     }
 
     /// Whether the plain name was written or removed after this value was written under the hashed name.
-    var isSuperseded: Bool { self.value != nil && self.plainVersion ?? 0 > self.writtenAfter }
+    var isSuperseded: Bool { self.value != nil && (self.plainVersion ?? 0) > self.writtenAfter }
 
     /// Decodes the value, or returns `nil` if there is none or it has another type.
     func value<Object: Codable & Sendable>(as type: Object.Type) -> Object? {
         self.value.flatMap { try? JSONCacheCodec<Object>().decode($0) }
     }
 
-    /// Changes the value if the key has not changed since it was read.
-    func apply(_ change: ValueChange) async throws -> ValueEntry.Outcome {
-        let envelope = self.envelope(for: change)
-        return try await self.storage.counting {
-            try await $0.write(envelope, over: self.slot, keptFor: change.keptFor)
-        }
+    /// Decodes the value, and throws if the name has bytes that are no value of the type.
+    func requireValue<Object: Codable & Sendable>(as type: Object.Type) throws(CacheError) -> Object? {
+        if let object = self.value(as: type) { return object }
+        let entry = self.slot.entry
+        let isDamaged = entry.stored.payload != nil && entry.envelope == nil
+        // An empty value reserves the hashed name for the plain one.
+        guard isDamaged || self.value?.isEmpty == false else { return nil }
+        throw CacheError(.undecodable, "a stored value is damaged, or has another type")
     }
 
-    /// Writes an entry without a value, and returns whether the key had not changed since it was read.
-    func reserve(for time: Duration) async throws -> Bool {
+    /// Changes the value, and returns whether the key had not changed since it was read.
+    func apply(_ change: ValueChange) async throws -> Bool {
+        try await self.write(self.envelope(for: change), keptFor: change.keptFor) != nil
+    }
+
+    /// Writes an entry without a value; `nil` if the key has changed since it was read.
+    func reserve(for time: Duration) async throws -> Reservation? {
         var envelope = self.envelope(for: ValueChange(payload: nil, ttl: .zero, keptFor: time))
         envelope.form = PackedForm(schema: Self.reservedSchema)
         envelope.tags = [Self.padding]
-        return try await self.storage.counting { try await $0.reserve(self.slot, with: envelope, keptFor: time) }
+        return try await self.write(envelope, keptFor: time).map { Reservation(name: self, version: $0) }
     }
 
-    /// Returns the row by which a user's transaction replaces the reservation.
-    func committedValue(for change: ValueChange) async throws -> CommittedValue {
-        CommittedValue(
-            self.envelope(for: change).encoded(for: self.key, in: self.storage.namespace),
-            for: self.key,
-            in: self.storage.namespace,
-            retention: change.keptFor,
-            database: self.hasTable ? try await self.storage.table()?.database : nil
-        )
+    private func write(_ envelope: Envelope, keptFor: Duration) async throws -> UInt64? {
+        try await self.storage.counting { try await $0.write(envelope, over: self.slot, keptFor: keptFor) }
     }
 
-    /// Reads the value that the table has now.
-    func readRow<Object: Codable & Sendable>(as type: Object.Type) async throws -> Object? {
-        guard let table = try await self.storage.table() else { return nil }
-        let row = try await self.storage.counting { try await $0.readRows([self.key], in: table)[0] }
-        guard let envelope = row.envelope, !envelope.isNotFound else { return nil }
-        return try JSONCacheCodec<Object>().decode(envelope.payload)
-    }
-
-    private func envelope(for change: ValueChange) -> Envelope {
+    func envelope(for change: ValueChange) -> Envelope {
         var envelope = Envelope(codec: 1)
         envelope.generation = self.slot.generation
         envelope.freshFor = change.ttl?.nanoseconds ?? .max
@@ -115,7 +107,9 @@ struct StoredValue: Sendable {
         envelope.keptFor = envelope.freshFor
         envelope.payload = (change.payload ?? [])[...]
         envelope.isNotFound = change.payload == nil
-        envelope.entityTag = SeenVersions(plain: self.plainVersion ?? 0, ancestors: self.slot.ancestors).entityTag
+        // The plain name can have a version in a tier that this read has left out.
+        let plainVersion = max(self.plainVersion ?? 0, self.writtenAfter)
+        envelope.entityTag = ValueEntry.entityTag(versionOfPlainName: plainVersion, isForTable: self.hasTable)
         if self.plainVersion != nil {
             envelope.form = Self.hashedForm
             envelope.form?.decodedSize = envelope.payload.count

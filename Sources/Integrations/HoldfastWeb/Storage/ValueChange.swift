@@ -22,6 +22,10 @@ extension ValueChange {
                 "a value must have at most \(CacheLimits.largestValue) bytes, this one has \(payload.count)"
             )
         }
+        self.init(payload: payload, expires: expires)
+    }
+
+    init(payload: [UInt8], expires: Duration?) {
         let ttl = expires.map { min(max($0, .zero), ValueStore.longestLife) }
         // The tier requires a positive time, so it keeps a value that has already expired for 1 ms. The value is never
         // valid.

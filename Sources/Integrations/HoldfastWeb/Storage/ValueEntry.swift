@@ -4,16 +4,10 @@
 import HoldfastCache
 import HoldfastCore
 
-/// What the table or the tier has under a name, with the rules that relate the two.
+/// What the table or the tier has under a name.
 struct ValueEntry: Sendable {
-    /// What a write comes to.
-    enum Outcome { case won, lost, unknown }
-
     /// The minimum time for which a removal is remembered.
     static let tombstoneTTL: Duration = .seconds(10 * 60)
-    static let absent = ValueEntry(.absent, named: "", in: "")
-    /// After this time, a change of Holdfast 0.4 is no longer on its way to the table.
-    private static let longestWay: Duration = .seconds(10)
 
     let stored: TierEntry
     /// `nil` for a tombstone, and for bytes in another format.
@@ -27,7 +21,6 @@ struct ValueEntry: Sendable {
     }
 
     var version: UInt64 { self.stored.version }
-    var seen: SeenVersions { SeenVersions(entityTag: self.envelope?.entityTag) }
 
     /// The remaining TTL of the value; `nil` if there is none.
     var remainingTime: Duration? {
@@ -38,31 +31,18 @@ struct ValueEntry: Sendable {
     /// How long the removal of the value is remembered.
     var removalTTL: Duration { min(max(self.remainingTime ?? .zero, Self.tombstoneTTL), CacheLimits.longestLife) }
 
-    /// Returns whether this entry of the tier is a change by an earlier version of Holdfast that a row lacks.
-    func isMissing(from row: ValueEntry) -> Bool {
-        guard self.version > row.version, self.seen.reliesOnTier else { return false }
-        let hasEnded = self.stored.payload == nil || self.remainingTime == .zero
-        if hasEnded, row.stored.payload == nil { return false }
-        guard let base = self.seen.base else { return true }
-        return self.stored.age < Self.longestWay && (base >= row.version || row.version == DurableRow.clearedVersion)
-    }
+    // MARK: - The entity tag
 
-    /// Returns whether this entry of the tier has a value that has lost to a row, or that the row has replaced.
-    func isOutdated(by row: ValueEntry) -> Bool {
-        row.version > DurableRow.clearedVersion && self.remainingTime != nil
-            && self.seen.base ?? self.version < row.version
-            && self.envelope?.payload != row.envelope?.payload
-    }
+    /// The version that the plain name had when this entry with a hashed name was written; otherwise 0.
+    var versionOfPlainName: UInt64 { self.numbers.first ?? 0 }
+    /// Whether the writer of the entry had a table.
+    var isForTable: Bool { self.numbers.count > 1 }
 
-    /// Returns whether this row follows from a write that the table has refused, because Holdfast 0.4 had copied it.
-    func outcome(ofWriteWith version: UInt64, over base: ValueEntry) -> Outcome {
-        let line = [self.version] + self.seen.ancestors
-        if line.contains(version) { return .won }
-        // The removal of the value counts as the earlier change.
-        if self.stored.payload == nil, base.remainingTime != nil { return .lost }
-        let reachesBack =
-            line.prefix { $0 != DurableRow.clearedVersion }.contains { $0 < version } || line.contains(base.version)
-        return reachesBack ? .lost : .unknown
+    private var numbers: [UInt64] { (self.envelope?.entityTag ?? "").split(separator: " ").compactMap { UInt64($0) } }
+
+    /// Holdfast 0.5 takes a second number for the version of the replaced row; with 0, it knows that its own write has lost.
+    static func entityTag(versionOfPlainName version: UInt64, isForTable: Bool) -> String {
+        isForTable ? "\(version) 0" : "\(version)"
     }
 }
 #endif

@@ -10,6 +10,9 @@ import HoldfastHTTP
 ///
 /// `HoldfastPersistDriver` of Hummingbird documents the guarantees of each call.
 package struct ValueStore: Sendable {
+    /// Another call has changed a value since it was read.
+    private struct Overtaken: Error {}
+
     /// The maximum time to live of a value, and the default for values without an expiration time.
     package static let longestLife: Duration = TierReadPurpose.longestStorage
 
@@ -21,6 +24,8 @@ package struct ValueStore: Sendable {
     ///
     /// One of the calls succeeds in each round of attempts.
     static let maximumAttempts = 100
+    /// The pauses between the attempts of ``update(key:expires:by:)``.
+    private static let pauses = RetrySchedule(base: .milliseconds(2), cap: .milliseconds(250))
     /// How long a change waits for the store in a request with an idempotency key.
     private static let longestOutage: Duration = .seconds(10)
 
@@ -90,6 +95,36 @@ package struct ValueStore: Sendable {
         }
     }
 
+    /// Changes the value that a key has now, and does nothing if it has none.
+    ///
+    /// The closure runs again when another call has changed the value. There is no limit of attempts, because a logout
+    /// must not fail for requests that save the session.
+    func update<Object: Codable & Sendable>(key: String, expires: Duration, by edit: (inout Object) -> Void)
+        async throws
+    {
+        try await self.outlastingOutage {
+            try await Self.pauses.retrying(
+                immediate: 2,
+                while: { $0 is Overtaken },
+                sleep: { try await Task.sleep(for: $0) },
+                {
+                    let present = self.nameInUse(among: try await self.read([key])[0])
+                    guard var object = present.value(as: Object.self) else { return }
+                    edit(&object)
+                    guard try await present.apply(ValueChange(to: object, expires: expires)) else { throw Overtaken() }
+                }
+            )
+        }
+    }
+
+    /// Gives the value that a key has now a new time to live, if it has less than some time left.
+    func prolong(key: String, to ttl: Duration, ifLeftIsAtMost threshold: Duration) async throws {
+        try await self.change(key) { present, _ in
+            guard let value = present.value, present.timeToLive ?? .zero <= threshold else { return nil }
+            return ValueChange(payload: Array(value), expires: ttl)
+        }
+    }
+
     /// Returns the value of a key and its remaining time to live.
     package func getWithTTL<Object: Codable & Sendable>(key: String, as type: Object.Type) async throws -> (
         object: Object, ttl: Duration?
@@ -118,7 +153,7 @@ package struct ValueStore: Sendable {
             return true
         }
         for name in used where present != nil || !name.isRemoved {
-            guard try await name.apply(removal) == .won else { return false }
+            guard try await name.apply(removal) else { return false }
         }
         return true
     }
@@ -196,14 +231,9 @@ package struct ValueStore: Sendable {
             if present.value == nil, present.key != names[0].key {
                 // Excludes processes that create the hashed name. The write of the plain name supersedes this value.
                 let reservation = ValueChange(payload: [], ttl: Self.reservation, keptFor: Self.reservation)
-                guard try await names[0].apply(reservation) == .won else { continue }
+                guard try await names[0].apply(reservation) else { continue }
             }
-            switch try await present.apply(write) {
-            case .won: return
-            // Only a replacement can be repeated: a code must not be created twice, and a second one not be taken.
-            case .unknown where present.value == nil || write.payload == nil: throw CacheError.unknownOutcome
-            case .lost, .unknown: continue
-            }
+            if try await present.apply(write) { return }
         }
         throw CacheError.contention
     }
@@ -249,7 +279,7 @@ extension HoldfastService {
         if self.locks.capabilities.name == StoreCapabilities.quorumName, let shards = tier as? ShardedTier,
             shards.shards.count > 2
         {
-            store.storage.use(QuorumTable(on: shards, of: self.caches))
+            store.storage.useQuorum(of: shards, in: self.caches)
         }
         return store
     }

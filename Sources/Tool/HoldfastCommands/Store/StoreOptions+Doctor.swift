@@ -2,6 +2,7 @@
 
 import HoldfastCache
 import HoldfastCore
+import HoldfastOperators
 import HoldfastRedis
 import HoldfastRedisCache
 package import HoldfastStoreCommands
@@ -16,7 +17,10 @@ extension StoreOptions {
         var found: Doctor.Examination
         if url.keepsLocks, url.scheme != "file" || missingFile == nil {
             let store = try StoreFactory.make(url)
-            let notes = (store as? RedisLockStore).map { [Self.permissionsOfService(on: $0.configuration)] } ?? []
+            var notes = (store as? RedisLockStore).map { [Self.permissionsOfService(on: $0.configuration)] } ?? []
+            if store is RedisQuorumLockStore, let shards = caches?.tier as? ShardedTier {
+                notes += await QuorumTable.diagnose(shards)
+            }
             found = try await doctor.checkLocks(in: store, caches: caches, after: own, adding: notes)
         } else {
             found = await doctor.judge(locks: nil, caches: caches, after: own)

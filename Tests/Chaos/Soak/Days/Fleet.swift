@@ -42,7 +42,7 @@ final class Fleet: Sendable {
     /// Starts a replica with this version of Holdfast or that of a commit, and sends it calls once it is ready.
     func start(_ number: Int, release: Int, from commit: String? = nil, on servers: Servers) async throws {
         let process = self.history.withLock { history in
-            history.processes.append(History.Process(release: release, started: History.now, isPrevious: commit != nil))
+            history.processes.append(History.Process(release: release, started: History.now))
             return history.processes.count - 1
         }
         let (name, port) = ("replica-\(number).\(process)", self.ports[number].number)
@@ -64,6 +64,19 @@ final class Fleet: Sendable {
     func kill(_ number: Int) {
         guard let replica = self.replicas.withLock({ $0.removeValue(forKey: number) }) else { return }
         self.end(replica, isAsTold: !replica.child.hasExited)
+    }
+
+    /// Stops a replica's process for a time, in which the load balancer sends it no calls.
+    func freeze(_ number: Int, for duration: Duration) async throws {
+        func signal(_ signal: Int32) {
+            self.replicas.withLock { replicas in
+                replicas[number]?.child.signal(signal)
+                replicas[number]?.takesCalls = signal == SIGCONT
+            }
+        }
+        signal(SIGSTOP)
+        defer { signal(SIGCONT) }
+        try await Task.sleep(for: duration)
     }
 
     /// Shuts a replica down with the grace period that Docs/Operations/Production.md asks for.

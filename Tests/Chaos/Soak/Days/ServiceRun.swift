@@ -14,6 +14,7 @@ final class ServiceRun {
         case deployment
         case bulkImport
         case kill
+        case freeze
         case source(Servers.SourceFault)
         case store(ServerFault)
         case rollingRestart(MajorityDeployment)
@@ -23,7 +24,7 @@ final class ServiceRun {
             switch self {
             case .kill, .store: 9
             case .deployment: 14
-            case .bulkImport, .source, .rollingRestart: 23
+            case .bulkImport, .freeze, .source, .rollingRestart: 23
             }
         }
     }
@@ -124,7 +125,7 @@ final class ServiceRun {
         }
     }
 
-    /// Upgrades the replicas, rolls one back and upgrades it again; then come incidents.
+    /// Upgrades the replicas, rolls one back and upgrades it again; then come a freeze and other incidents.
     func dayOfUpgrade() async throws {
         let steps = (0..<Fleet.size).map { ($0, nil) } + [(0, self.settings.previous), (0, nil)]
         let pause = Duration.seconds(self.calmSeconds / 2)
@@ -138,6 +139,7 @@ final class ServiceRun {
                 }
             }
             try await Task.sleep(for: pause)
+            try await self.cause(.freeze)
         }
         try await self.causeEvents(forSeconds: 2 * self.calmSeconds)
     }
@@ -174,7 +176,7 @@ final class ServiceRun {
     /// Begins with a deployment; then each kind of event has its turn before one is repeated.
     private func causeEvents(forSeconds seconds: Double) async throws {
         var all: [Event] =
-            [.deployment, .bulkImport, .kill] + Servers.SourceFault.allCases.map(Event.source)
+            [.deployment, .bulkImport, .kill, .freeze] + Servers.SourceFault.allCases.map(Event.source)
             + self.servers.faultsOfStore.map(Event.store)
         if let redlock = self.servers.redlock { all.append(.rollingRestart(redlock)) }
         var next = all.shuffled(using: &self.random) + [.deployment]
@@ -256,6 +258,12 @@ final class ServiceRun {
                 self.fleet.kill(number)
                 try await Task.sleep(for: outage)
                 try await self.fleet.start(number, release: self.release, on: self.servers)
+                return .kill(replica: number)
+            }
+        case .freeze:
+            let number = choice % Fleet.size
+            try await self.record("replica \(number) is frozen beyond its lease") {
+                try await self.fleet.freeze(number, for: .seconds(Shop.lease) + outage)
                 return .kill(replica: number)
             }
         case .source(let fault):

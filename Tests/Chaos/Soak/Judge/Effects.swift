@@ -18,6 +18,7 @@ extension Judge {
             if booked.isEmpty, let success = calls.first(where: { $0.outcome == .succeeded }) {
                 findings.append(Finding("a \(subject) is acknowledged and not booked", [Event(success)]).atAnySpeed)
             }
+            if account != nil { findings += self.wrongReceipts(among: calls, of: booked) }
             for (first, second) in zip(booked, booked.dropFirst()) {
                 let events = [first, second].flatMap { booking in
                     [Event("call \(booking.call) books \(key)", at: booking.time)]
@@ -43,6 +44,13 @@ extension Judge {
         return findings
     }
 
+    /// Finds the answers to a payment, repeats included, whose receipt is not that of a booking.
+    private func wrongReceipts(among calls: [History.Call], of bookings: [History.Booking]) -> [Finding] {
+        calls.filter { call in call.outcome == .succeeded && !bookings.contains { $0.call == call.number } }.map {
+            Finding("a payment is answered with a wrong receipt", [Event($0)]).atAnySpeed
+        }
+    }
+
     /// Returns why a booking may lack its record: the replica or its database crashed just then, or the store stayed down.
     private func limit(ofRecording booking: History.Booking, by call: History.Call) -> Manual? {
         let faults = self.faults(during: booking.time...booking.time + Self.timeToReact)
@@ -52,7 +60,7 @@ extension Judge {
             guard !self.history.commitsRecords else { return nil }
             return isKilled ? .unrecordedMessage : hasLostCommit ? .failedMessage : nil
         }
-        guard !self.history.commitsRecords || self.hasPreviousVersion(during: call.time) else { return nil }
+        guard !self.history.commitsRecords else { return nil }
         return isKilled || hasLostCommit || faults.contains { $0.concernsStore && $0.time.length > 10 }
             ? .crashAfterPayment : nil
     }
@@ -121,11 +129,9 @@ extension Judge {
         }
     }
 
-    /// Compares the open times of `holdfast jobs` with the results; the previous version drops them from the record.
+    /// Compares the open times of `holdfast jobs` with the results.
     private func wrongOpenTimes(of job: String) -> [Finding] {
-        guard let open = self.history.openTimes[job], !self.hasPreviousVersion(during: self.history.time) else {
-            return []
-        }
+        guard let open = self.history.openTimes[job] else { return [] }
         // A missed time is listed after a minute.
         let hidden = self.timesWithoutResult(of: job).filter { $0 < open.askedAt - 60 && !open.listed.contains($0) }
         let lost = hidden.dropFirst(open.unlisted).map {

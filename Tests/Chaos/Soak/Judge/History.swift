@@ -31,7 +31,7 @@ struct History: Sendable {
         let outcome: Outcome
         /// The content of a successful read.
         var page: Shop.Page?
-        /// The content of an answer that is a count.
+        /// The content of an answer that is a count or a receipt.
         var number: Int?
 
         var hasFailed: Bool { self.outcome != .succeeded && self.outcome != .left }
@@ -59,6 +59,7 @@ struct History: Sendable {
             /// The first start, or a deployment.
             case start
             case bulkImport
+            /// A replica is killed, or frozen for longer than its lease.
             case kill(replica: Int)
             case source(failing: [Shop.Table])
             case store(restartsSource: Bool)
@@ -76,8 +77,6 @@ struct History: Sendable {
     struct Process: Sendable {
         let release: Int
         let started: Double
-        /// Whether it has the previous version of Holdfast.
-        var isPrevious = false
         var ended = Double.infinity
         /// What became of it, if it has crashed or has not shut down in time.
         var failure: String?

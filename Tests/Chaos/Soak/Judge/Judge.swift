@@ -97,11 +97,6 @@ struct Judge {
         ]
     }
 
-    /// Returns whether a replica with the previous version of Holdfast ran during a time.
-    func hasPreviousVersion(during time: ClosedRange<Double>) -> Bool {
-        self.history.processes.contains { $0.isPrevious && time.overlaps($0.started...$0.ended) }
-    }
-
     /// Returns the faults that overlap a time, if they lasted some seconds longer.
     func faults(during time: ClosedRange<Double>, lasting seconds: Double = 0) -> [History.Incident] {
         self.history.incidents.filter { $0.isFault && $0.time.extended(by: seconds).overlaps(time) }

@@ -101,9 +101,6 @@ extension Judge {
                 reasons[index].loads -= 1
                 return reasons[index].allowedBy.map { Finding("a row is loaded again", events, allowedBy: $0) }
             }
-            if self.hasPreviousVersion(during: time) {
-                return Finding("a row is loaded again", events, allowedBy: .mixedVersions)
-            }
             if before.rows.contains(where: { $0 != row && self.changes(of: $0).contains { $0.time.overlaps(time) } }) {
                 return Finding("a row is loaded again after a change of another row of its batch", events)
             }

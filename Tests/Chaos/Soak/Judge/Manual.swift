@@ -6,7 +6,7 @@ import Foundation
 enum Manual: CaseIterable, Sendable {
     case delay, ownRemoval, lostMessage, killedReader
     case crashAfterPayment, unrecordedMessage, failedMessage, keyInUse
-    case jitter, cancelledLoad, loadsInOutage, emptiedTier, loadsAfterGap, errorBackoff, loadLease, mixedVersions
+    case jitter, cancelledLoad, loadsInOutage, emptiedTier, loadsAfterGap, errorBackoff, loadLease
     case deadHolder, recovery, skippedTime, restartedRun, pool, remainsOfLock, removedKey, lostLock
     case repeatedRemoval, slowCalls, slowChanges, timedOutLoad
 
@@ -37,7 +37,6 @@ enum Manual: CaseIterable, Sendable {
             ("Cache/Invalidation.md", "If the feed may have missed changes, it invalidates all entries with table tags")
         case .errorBackoff: ("Cache/Cache.md", "After a failed load, the key is not loaded again for `errorBackoff`")
         case .loadLease: ("Cache/Sharing.md", "If that process dies, another one takes over within `loadLease` (5 s)")
-        case .mixedVersions: ("Operations/Upgrading.md", "Expect more loads while both versions run")
         case .deadHolder: ("Stores/PostgreSQL.md", "A dead holder blocks others for the rest of its lease")
         case .skippedTime:
             ("Locks/Jobs.md", "A time is missed if no replica is up, or if the previous run is still in progress")

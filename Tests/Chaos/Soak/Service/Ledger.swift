@@ -40,12 +40,9 @@ struct Ledger {
                     // The lock of the account comes before the effect, which the middleware cannot know.
                     return try error.response(from: request, context: context)
                 }
-                // As for sending a receipt, so that kills fall between the commit and the response. In 0.4 the
-                // commit has no record, so a handler must not throw after it.
-                #if !PreviousVersion
+                // As for sending a receipt, so that kills fall between the commit and the response.
                 if self.hasLocks { try await Task.sleep(for: .milliseconds(100)) }
-                #endif
-                return Response(status: .created)
+                return Self.receipt(for: request)
             }
         router.post("messages/:key") { request, context in
             let key = try context.parameters.require("key")
@@ -116,14 +113,22 @@ struct Ledger {
                 try await sql.query("UPDATE account SET paid = $1 WHERE id = $2", paid, account)
                 try await self.book(key, for: request, on: sql)
                 guard self.hasLocks, !Self.isMutant else { return }
-                _ = try await request.fenceAndComplete(with: Response(status: .created)) { try await sql.query($0) }
+                _ = try await request.fenceAndComplete(with: Self.receipt(for: request)) { try await sql.query($0) }
             }
         }
     }
 
     private func book(_ key: String, for request: Request, on sql: Connection) async throws {
-        let id = request.headers.first { $0.name.canonicalName == "x-request-id" }?.value ?? "0"
-        try await sql.query("INSERT INTO booking (key, request) VALUES ($1, $2)", key, id)
+        try await sql.query("INSERT INTO booking (key, request) VALUES ($1, $2)", key, Self.id(of: request))
+    }
+
+    /// A receipt names the call that has booked the payment.
+    private static func receipt(for request: Request) -> Response {
+        Response(status: .created, body: ResponseBody(byteBuffer: ByteBuffer(string: Self.id(of: request))))
+    }
+
+    private static func id(of request: Request) -> String {
+        request.headers.first { $0.name.canonicalName == "x-request-id" }?.value ?? "0"
     }
 
     /// Runs a fenced transaction, and repeats it after a serialization failure.

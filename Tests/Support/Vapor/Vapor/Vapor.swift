@@ -214,7 +214,10 @@ extension AsyncMiddleware {
 
 // MARK: Sessions
 
-public struct SessionData: Codable, Equatable, Sendable {}
+public struct SessionData: Codable, Equatable, Sendable {
+    public let snapshot: [String: String]
+    public init(initialData data: [String: String]) { self.snapshot = data }
+}
 public struct SessionID: Sendable {
     public let string: String
     public init(string: String) { self.string = string }

@@ -24,12 +24,15 @@ struct JudgeTests {
         let request = ShopRequest(method: "POST", path: "/payments/1/payment-1", key: "payment-1", account: 1)
         self.call(request, at: 100, outcome: .left)
         self.call(request, at: 105)
-        #expect(self.broken == ["paid once"])
+        self.history.calls[1].number = 0
+        #expect(self.broken == ["paid once", "paid once"], "neither the booking nor its receipt exists")
         self.history.bookings = [History.Booking(key: "payment-1", call: 0, time: 100)]
         self.history.paid = [2: 1]
         #expect(self.broken == ["paid once", "paid once"], "another account has counted it")
         self.history.paid = [1: 1]
         #expect(self.broken == [])
+        self.history.calls[1].number = 1
+        #expect(self.broken == ["paid once"], "the repeat has got another receipt")
         self.history.bookings.append(History.Booking(key: "payment-1", call: 1, time: 105))
         self.history.paid = [1: 2]
         self.incident(.kill(replica: 1), during: 100.5...101)
@@ -51,6 +54,7 @@ struct JudgeTests {
         let request = ShopRequest(method: "POST", path: "/payments/1/payment-1", key: "payment-1", account: 1)
         for id in 0...1 {
             self.call(request, at: Double(100 + id))
+            self.history.calls[id].number = id
             self.history.bookings.append(History.Booking(key: "payment-1", call: id, time: Double(100 + id)))
         }
         self.history.paid = [1: 2]

@@ -124,15 +124,28 @@ final class CompletionTests: Sendable {
         try await self.withShop(steps: ["BEGIN", "complete", "throw"]) { client, service in
             let name = Credentials.digest(of: ["ada", "a"])
             let released = ReleasedDriver(try #require(service.caches.sharedTier))
-            try await released.remove(name)
+            let hashed = "holdfast:sha256:" + Credentials.digest(of: [name])
+            // The tombstone that `removeAll` of the released version leaves.
+            _ = try await service.caches.sharedTier?.remove([hashed], in: "persist", keepFor: .seconds(600))
             #expect(try await client.pay("10 EUR", key: "a").status == .internalServerError)
             #expect(try await client.pay("10 EUR", key: "a").status == .conflict)
-            #expect(try await service.locks.tryAcquire("idempotency/\(name)") == nil)
+            let releasedLock = Credentials.digest(of: ["persist", name, "driver"])
+            #expect(try await service.locks.tryAcquire("idempotency/\(releasedLock)") == nil)
             try await service.persistDriver().create(key: "other", value: 1)
             _ = try await self.user.send("COMMIT")
             #expect(try await released.json(of: name) != nil)
             #expect(try await String(buffer: client.pay("10 EUR", key: "a").body) == "run 1")
         }
+    }
+
+    @Test(arguments: [nil, "memory:"])
+    func `a response that cannot be decoded is an error, and runs no handler`(url: String?) async throws {
+        try await self.withShop(at: url, steps: []) { client, service in
+            try await service.persistDriver().create(key: Credentials.digest(of: ["ada", "a"]), value: ["head": 1])
+            let response = try await client.pay("10 EUR", key: "a")
+            #expect(response.status == .internalServerError && response.headers[.retryAfter] == nil)
+        }
+        #expect(self.runs.values == [])
     }
 
     @Test(arguments: [nil, "memory:"])

@@ -157,16 +157,13 @@ struct IdempotencyKeyTests {
         }
     }
 
-    @Test("Locks and records with the plain names of earlier versions count")
+    @Test("Records with plain names count")
     func plainNames() async throws {
         let (tier, payments) = (self.tier, self.payments)
         var options = IdempotencyOptions()
-        options.usesPlainNames = true
-        for (key, options) in [("a", options), ("b", IdempotencyOptions())] {
-            try await self.withPayments(options: options) { client, locks async throws in
-                let lease = try await locks.acquire("idempotency/3:ada/\(key)")
-                #expect(try await client.pay("10 EUR", key: key).status == .conflict)
-                _ = await lease.release()
+        options.keepsPlainNames = true
+        for options in [options, IdempotencyOptions()] {
+            try await self.withPayments(options: options) { client, _ async throws in
                 #expect(String(buffer: try await client.pay("10 EUR", key: "a").body) == "payment 1")
                 #expect(try await client.pay("11 EUR", key: "a").status == .unprocessableContent)
             }
@@ -417,9 +414,10 @@ struct IdempotencyKeyTests {
         }
     }
 
-    @Test func `two drivers do not share a key, and both exclude an earlier version`() async throws {
+    @Test func `two drivers do not share a key, and each excludes the released version`() async throws {
         let gate = HandlerGate()
-        let earlier = try Resource("idempotency/" + Credentials.digest(of: ["ada", "a"]))
+        let key = Credentials.digest(of: ["ada", "a"])
+        let earlier = try Resource("idempotency/" + Credentials.digest(of: ["orders", key, "driver"]))
         try await withApplication { router, locks in
             for name in ["orders", "payments"] {
                 let keys = try IdempotencyKey<BasicRequestContext>(
@@ -434,7 +432,7 @@ struct IdempotencyKeyTests {
         } test: { client, locks async throws in
             let client = PaymentClient(client: client)
             let lease = try await locks.acquire(earlier)
-            #expect(try await client.pay("10 EUR", key: "a").status == .conflict)
+            #expect(try await client.pay("10 EUR", key: "a", path: "/orders").status == .conflict)
             await lease.release()
             async let order = client.pay("10 EUR", key: "a", path: "/orders")
             try await gate.awaitArrivals()

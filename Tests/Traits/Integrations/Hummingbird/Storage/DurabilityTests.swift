@@ -28,10 +28,12 @@ struct DurabilityTests {
         }
         let earlier = EarlierDriver(tier: tier)
         try await earlier.set("earlier", json: "1")
-        for key in ["", "code", "hbs.ended", "left"] {
+        for key in ["", "code", "hbs.ended"] {
             try await driver.create(key: key, value: 2, expires: .seconds(90 * 86_400))
         }
         try await driver.remove(key: "hbs.ended")
+        try await earlier.set("left", json: "1")
+        #expect(try await values("left") == [1])
         try await earlier.remove("left")
         #expect(try await values("earlier", "left") == [1, nil])
 
@@ -119,6 +121,11 @@ struct DurabilityTests {
         try await HoldfastPersistDriver(tier).create(key: "a", value: 1)
         #expect(try await HoldfastPersistDriver(tier).get(key: "a", as: Int.self) == 1)
         #expect(warnings.values.map { $0.contains("holdfast sql") } == [true])
+
+        // It sees at once what another process has written to the new table.
+        let owner = try await PostgresCacheTier(PostgresPool(url: PostgresRoute.direct.url(schema: schema)))
+        try await HoldfastPersistDriver(owner).set(key: "a", value: 2)
+        #expect(try await HoldfastPersistDriver(tier).get(key: "a", as: Int.self) == 2)
     }
 
     @Test(arguments: ["noeviction", "volatile-lru"])

@@ -3,13 +3,15 @@
 #if Hummingbird
 import HoldfastCache
 import HoldfastCore
-import HoldfastHummingbird
 import HoldfastRedisCache
 import HoldfastTesting
 import Hummingbird
 import Synchronization
 import Testing
 import WebTestSupport
+
+@testable import HoldfastHummingbird
+@testable import HoldfastWeb
 
 @Suite("HoldfastPersistDriver")
 struct PersistDriverTests {
@@ -129,7 +131,7 @@ struct PersistDriverTests {
     )
     func earlierVersions(usesPlainNames: Bool) async throws {
         var driver = try self.driver()
-        driver.usesPlainNames = usesPlainNames
+        driver.values.usesPlainNames = usesPlainNames
         let earlier = EarlierDriver(tier: self.tier)
         try await earlier.set("old", json: "1")
         await #expect(throws: PersistError.duplicate) { try await driver.create(key: "old", value: 2) }
@@ -152,11 +154,11 @@ struct PersistDriverTests {
     func mixedNames() async throws {
         let hashed = try self.driver()
         var plain = hashed
-        plain.usesPlainNames = true
+        plain.values.usesPlainNames = true
         for (key, other) in [("a", hashed), ("b", plain)] {
             let tier = InterruptedTier(self.tier) { try? await other.create(key: key, value: 1) }
             var slow = try HoldfastPersistDriver(tier, clock: self.clock)
-            slow.usesPlainNames = !other.usesPlainNames
+            slow.values.usesPlainNames = !other.values.usesPlainNames
             await #expect(throws: PersistError.duplicate) { try await slow.create(key: key, value: 2) }
             #expect(try await hashed.get(key: key, as: Int.self) == 1)
         }

@@ -2,6 +2,7 @@
 
 #if Hummingbird
 import HoldfastCache
+import HoldfastCore
 import HoldfastHummingbird
 import HoldfastKit
 import HoldfastTestSupport
@@ -25,7 +26,16 @@ struct RedlockValueTests {
         return try HoldfastService(url: "redis://\(addresses.joined(separator: ","))?guard=off&timeout=2s")
     }
 
-    private func released() throws -> ReleasedDriver { ReleasedDriver(try #require(self.service().caches.sharedTier)) }
+    /// A driver that keeps each value on one shard, as Holdfast 0.4 does.
+    private func sharded() throws -> HoldfastPersistDriver {
+        try HoldfastPersistDriver(#require(self.service().caches.sharedTier))
+    }
+
+    /// Waits until `doctor` has one line on sessions, which begins with some words.
+    private func awaitFinding(_ words: String, of service: HoldfastService) async throws {
+        let tier = try #require(service.caches.sharedTier as? ShardedTier)
+        try await eventually { await QuorumTable.diagnose(tier).map { $0.value.hasPrefix(words) } == [true] }
+    }
 
     @Test(arguments: [0, 2])
     func `values outlive the loss of a server, and its replacement`(lost: Int) async throws {
@@ -46,27 +56,40 @@ struct RedlockValueTests {
         await #expect(throws: CacheError.self) { try await next.take("1") }
     }
 
-    @Test func `one of many calls of both versions wins`() async throws {
-        let drivers: [any CodeStore] = try [
-            self.service().persistDriver(), self.service().persistDriver(), self.released(),
-        ]
-        for driver in drivers { #expect(try await driver.take("first") == nil) }
-        for key in self.keys {
-            let winners = try await race(9) { try await drivers[$0 % 3].create(key, code: $0) ? $0 : nil }
-            #expect(winners.count == 1)
-            #expect(try await race(9) { try await drivers[$0 % 3].take(key) } == winners)
+    @Test func `one of many calls wins`() async throws {
+        try await withHoldfast(self.service()) { running in
+            let drivers = try [running.persistDriver(), running.persistDriver(), self.service().persistDriver()]
+            for key in self.keys {
+                let winners = try await race(9) { try await drivers[$0 % 3].create(key, code: $0) ? $0 : nil }
+                #expect(winners.count == 1)
+                #expect(try await race(9) { try await drivers[$0 % 3].take(key) } == winners)
+            }
         }
     }
 
-    @Test func `a value of the released version is found, and never absent because its server is down`() async throws {
-        let released = try self.released()
-        for key in self.keys + ["read", "removed"] { #expect(try await released.create(key, code: 1)) }
+    @Test func `a service fills servers that lose their data in turn, also for drivers of other programs`() async throws
+    {
+        let other = try self.service().persistDriver("other")
+        for key in self.keys { try await other.create(key: key, value: 1) }
+        try await withHoldfast(self.service()) { service in
+            _ = try service.persistDriver()
+            for server in self.servers {
+                try await self.awaitFinding("on all servers", of: service)
+                _ = try server.execute("FLUSHALL")
+            }
+            try await self.awaitFinding("on all servers", of: service)
+        }
+        for key in self.keys { #expect(try await other.take(key) == 1) }
+    }
+
+    @Test func `values of 0.4 are never absent because their server is down`() async throws {
+        let sharded = try self.sharded()
+        for key in self.keys + ["read", "removed"] { #expect(try await sharded.create(key, code: 1)) }
         let driver = try self.service().persistDriver()
         for key in ["read", "removed"] { #expect(try await driver.get(key: key, as: Int.self) == 1) }
-        try await released.remove("removed")
+        try await sharded.remove(key: "removed")
         #expect(try await driver.take("removed") == nil)
         self.servers[2].kill()
-        let sharded = try HoldfastPersistDriver(#require(self.service().caches.sharedTier))
         for driver in [driver, sharded] {
             let absent = try await race(self.keys.count) { number -> Int? in
                 do {
@@ -74,6 +97,19 @@ struct RedlockValueTests {
                 } catch is CacheError { return nil }
             }
             #expect(absent == [])
+        }
+    }
+
+    @Test func `values of 0.4 stay on their shards while the servers lack the memory`() async throws {
+        let sharded = try self.sharded()
+        let value = String(repeating: "x", count: 100_000)
+        for number in 0..<120 { try await sharded.create(key: "\(number)", value: value) }
+        for server in self.servers { _ = try server.execute("CONFIG", "SET", "maxmemory", "13mb") }
+        try await withHoldfast(self.service()) { service in
+            let driver = try service.persistDriver()
+            try await self.awaitFinding("not copied to all servers, because 127.0.0.1", of: service)
+            try await driver.create(key: "new", value: value)
+            #expect(try await driver.take(key: "0") == value)
         }
     }
 

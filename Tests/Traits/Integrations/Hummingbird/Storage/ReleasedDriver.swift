@@ -6,6 +6,8 @@ import HoldfastHTTP
 import HoldfastHummingbird
 import Hummingbird
 
+@testable import HoldfastWeb
+
 /// One-time codes in a driver of some version.
 protocol CodeStore: Sendable {
     /// Returns whether the key had no value.
@@ -22,7 +24,7 @@ extension HoldfastPersistDriver: CodeStore {
     func take(_ key: String) async throws -> Int? { try await self.take(key: key) }
 }
 
-/// The driver of Holdfast 0.4.0, for hashed names.
+/// The driver of Holdfast 0.5.0, for hashed names.
 struct ReleasedDriver: CodeStore {
     private let storage: ReleasedStorage
 
@@ -44,22 +46,16 @@ struct ReleasedDriver: CodeStore {
         return nil
     }
 
-    func remove(_ key: String) async throws {
-        try await self.storage.remove([self.read(key).name], keptFor: .seconds(600))
-    }
-
     private func read(_ key: String) async throws -> ReleasedStorage.Slot {
         while true {
-            if let slots = try await self.storage.read(["holdfast:sha256:" + Credentials.digest(of: [key])]) {
-                return slots[0]
+            if let slot = try await self.storage.read("holdfast:sha256:" + Credentials.digest(of: [key])) {
+                return slot
             }
         }
     }
 
     private func json(in slot: ReleasedStorage.Slot) -> String? {
-        guard let envelope = self.storage.envelope(of: slot.entry, named: slot.name), !envelope.isNotFound,
-            !slot.isInvalidated
-        else { return nil }
+        guard let envelope = slot.entry.envelope, !envelope.isNotFound, !slot.isInvalidated else { return nil }
         return String(decoding: envelope.payload, as: UTF8.self)
     }
 
@@ -68,13 +64,9 @@ struct ReleasedDriver: CodeStore {
         envelope.generation = slot.generation
         envelope.payload = Array((code.map(String.init) ?? "").utf8)[...]
         envelope.isNotFound = code == nil
-        envelope.entityTag = slot.baseVersion.map { "0 \($0)" } ?? "0"
+        envelope.entityTag = ([0] + slot.ancestors).map(String.init).joined(separator: " ")
         envelope.form = PackedForm(schema: 1, decodedSize: envelope.payload.count)
-        return try await self.storage.write(
-            envelope.encoded(for: slot.name, in: "persist"),
-            over: slot,
-            keptFor: .seconds(3600)
-        )
+        return try await self.storage.write(envelope, over: slot, keptFor: .seconds(3600))
     }
 }
 #endif

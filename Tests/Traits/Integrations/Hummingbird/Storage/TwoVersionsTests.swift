@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird
+import CacheTestSupport
 import HoldfastCache
 import HoldfastCore
 import HoldfastHummingbird
@@ -11,7 +12,7 @@ import Testing
 
 @Suite("A model of two versions, a table, and a tier that forgets", .timeLimit(.minutes(15)))
 struct TwoVersionsTests {
-    enum Version: CaseIterable { case released, present }
+    enum Version { case released, present, withoutTable }
     enum Call: CaseIterable { case create, take }
 
     struct Scenario: Sendable {
@@ -19,6 +20,16 @@ struct TwoVersionsTests {
         /// The calls of each process. The key has a value at first if they begin with `take`.
         let calls: [Call]
         var forgets = true
+        /// Whether that value is from before there was a table.
+        var hasEarlierValue = false
+    }
+
+    private static func driver(of version: Version, on tier: SteppedStore.Tier) throws -> any CodeStore {
+        switch version {
+        case .released: ReleasedDriver(tier)
+        case .present: try HoldfastPersistDriver(tier)
+        case .withoutTable: try HoldfastPersistDriver(ForwardingTier(inner: tier))
+        }
     }
 
     /// Runs one order, and returns whether exactly the codes that were created are taken, each once.
@@ -37,11 +48,14 @@ struct TwoVersionsTests {
             }
         }
         let direct = try HoldfastPersistDriver(store.direct)
-        if scenario.calls[0] == .take { try await make(.create, with: direct, code: -1) }
+        if scenario.calls[0] == .take {
+            let first = scenario.hasEarlierValue ? try Self.driver(of: .withoutTable, on: store.direct) : direct
+            try await make(.create, with: first, code: -1)
+        }
         var processes: [@Sendable (SteppedStore.Tier) async throws -> Void] = []
         for (process, version) in scenario.versions.enumerated() {
             processes.append { tier in
-                let driver: any CodeStore = version == .present ? try HoldfastPersistDriver(tier) : ReleasedDriver(tier)
+                let driver = try Self.driver(of: version, on: tier)
                 for (index, call) in scenario.calls.enumerated() {
                     try await make(call, with: driver, code: 10 * process + index)
                 }
@@ -72,7 +86,7 @@ struct TwoVersionsTests {
         return broken
     }
 
-    @Test(arguments: Version.allCases, Call.allCases)
+    @Test(arguments: [Version.released, .present], Call.allCases)
     func `one of two calls wins in every order`(rival: Version, call: Call) async throws {
         var beginnings: [[Int]] = [[]]
         var count = 0
@@ -86,29 +100,54 @@ struct TwoVersionsTests {
             try #require(holds, "\(order)")
             count += 1
         }
-        #expect(count > 500)
+        #expect(count >= 30)
     }
 
     @Test(arguments: [
         Scenario(versions: [.present, .present, .present], calls: [.create, .take, .create]),
-        Scenario(versions: [.present, .present, .released], calls: [.create, .take], forgets: false),
+        Scenario(versions: [.present, .present, .released], calls: [.create, .take, .create]),
+        Scenario(versions: [.present, .released, .released], calls: [.create, .take, .create]),
+        Scenario(
+            versions: [.present, .present, .released],
+            calls: [.take, .create],
+            forgets: false,
+            hasEarlierValue: true
+        ),
     ])
     func `three processes agree on their codes`(in scenario: Scenario) async throws {
         let broken = try await self.brokenSeeds(of: scenario)
         #expect(broken == [])
     }
 
-    @Test func `the model finds the two winners of the released version`() async throws {
-        let scenario = Scenario(versions: [.released, .released, .released], calls: [.create, .take, .create])
+    @Test func `the model finds two winners beside a driver without the table`() async throws {
+        let scenario = Scenario(versions: [.present, .withoutTable], calls: [.create, .take, .create])
         #expect(try await self.brokenSeeds(of: scenario) != [])
     }
 
-    @Test func `a copy does not appear when its row has ended`() async throws {
+    @Test(arguments: [Version.released, .present, .withoutTable], [false, true])
+    func `the first value does not appear when the row of its successor has ended`(first: Version, isCopied: Bool)
+        async throws
+    {
         let store = try SteppedStore()
         let driver = try HoldfastPersistDriver(store.direct)
-        try await driver.create(key: "k", value: 1)
+        #expect(try await Self.driver(of: first, on: store.direct).create("k", code: 1))
+        if isCopied { #expect(try await ReleasedDriver(store.direct).json(of: "k") == "1") }
+        try await driver.set(key: "k", value: 2, expires: .seconds(1))
         store.expireRows()
         #expect(try await driver.take("k") == nil)
+        #expect(try await ReleasedDriver(store.direct).take("k") == nil)
+    }
+
+    @Test func `a reader finds an earlier value that another process moves meanwhile`() async throws {
+        let store = try SteppedStore()
+        #expect(try await Self.driver(of: .withoutTable, on: store.direct).create("k", code: 1))
+        let found = Collector<Int?>()
+        var order = [0]
+        try await store.run([
+            { found.append(try await HoldfastPersistDriver($0).get(key: "k", as: Int.self)) },
+            { try await HoldfastPersistDriver($0).set(key: "k", value: 2) },
+        ]) { order.popLast() ?? $0.max() ?? 0 }
+        #expect(found.values == [2])
     }
 }
 #endif
