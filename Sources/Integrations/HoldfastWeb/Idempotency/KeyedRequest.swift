@@ -70,7 +70,7 @@ final class KeyedRequest<Exchange: WebExchange>: Sendable {
 
     private func run(offering completion: RequestCompletion) async throws -> Response {
         let ending = await Self.ending { try await self.exchange.handle(with: .open(completion)) }
-        if completion.isSent {
+        if completion.isDecidedByCommit {
             let answer = await self.requests.locks.runUncancelled {
                 await Self.ending { try await completion.response(after: ending) }
             }

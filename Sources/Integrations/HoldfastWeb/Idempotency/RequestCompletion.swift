@@ -72,6 +72,7 @@ package final class RequestCompletion: Sendable {
     fileprivate let leases: [Lease]
     /// There are several if the handler repeats its transaction.
     private let attempts = Mutex<[Attempt]>([])
+    private let hasLostLock = Atomic(false)
     private let unsent = Mutex<KeptResponse?>(nil)
 
     init(of record: IdempotencyRecord, over reservation: Reservation?, under leases: [Lease]) {
@@ -80,8 +81,10 @@ package final class RequestCompletion: Sendable {
         self.leases = leases
     }
 
-    /// Whether a transaction may have the response, so that nothing else may store one.
-    var isSent: Bool { self.attempts.withLock { $0.contains(where: \.commit.isSent) } }
+    /// Whether a transaction may have the response or has lost a lock, so that nothing else may store one.
+    var isDecidedByCommit: Bool {
+        self.hasLostLock.load(ordering: .relaxed) || self.attempts.withLock { $0.contains(where: \.commit.isSent) }
+    }
 
     /// The response of a completion on a store in memory.
     var responseInMemory: KeptResponse? { self.unsent.withLock { $0 } }
@@ -112,7 +115,13 @@ package final class RequestCompletion: Sendable {
             return .value(value)
         }
         self.attempts.withLock { $0.append(Attempt(response: kept, commit: commit)) }
-        try await self.leases[0].fence(beside: self.leases.dropFirst() + others, committing: commit, by: execute)
+        do {
+            try await self.leases[0].fence(beside: self.leases.dropFirst() + others, committing: commit, by: execute)
+        } catch let error as LockError where error.code == .lost && self.responseInMemory == nil {
+            // The request ends in the same way whether the lease or the store has noticed the loss.
+            self.hasLostLock.store(true, ordering: .relaxed)
+            throw error
+        }
         guard commit.isSent || self.unsent.withLock({ exchange(&$0, with: $0 ?? kept) }) == nil else {
             throw LockError.completedBefore
         }

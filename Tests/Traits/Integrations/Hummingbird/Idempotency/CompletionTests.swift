@@ -69,6 +69,7 @@ final class CompletionTests: Sendable {
                 if let code { self.errors.append(code) }
             case "stream": response.body = ResponseBody { try await $0.finish(nil) }
             case "lose": try await self.takeLock()
+            case "notice": _ = try? await Task.sleep(for: .seconds(600))
             case "throw": throw Broken()
             case "cancel": withUnsafeCurrentTask { $0?.cancel() }
             case "wait": try await self.gate.pass()
@@ -111,6 +112,17 @@ final class CompletionTests: Sendable {
             #expect((response.status == .created) == !isLost)
         }
         #expect(self.errors.values == (isLost ? [.lost] : []))
+    }
+
+    @Test func `a response is not stored if its completion has failed for a lock that was known to be lost`()
+        async throws
+    {
+        try await self.withShop(steps: ["lose", "notice", "complete"]) { client, _ async throws in
+            for _ in 0..<2 {
+                #expect(try await client.pay("10 EUR", key: "a", path: "/locked").status == .internalServerError)
+            }
+        }
+        #expect(self.errors.values == [.lost, .lost])
     }
 
     @Test(arguments: [nil, "memory:"])
