@@ -169,6 +169,8 @@ package final class CacheWorkload: Sendable {
         case .aside: configuration.maximumInvalidatedTags = 2
         case .through: configuration.writing = .through(self)
         case .behind:
+            // The manual asks for this: a read with a tag that a queued removal lacks would load the old row.
+            configuration.tags = { [Self.tag($0)] }
             configuration.writing = .behind(self, journal: journal) {
                 ($0.maximumDelay, $0.longestPause, $0.maximumAttempts) = (.milliseconds(500), .seconds(1), nil)
             }
