@@ -11,6 +11,8 @@ import Synchronization
 struct QuorumFill {
     /// How often a process reads the markers.
     private static let interval: Duration = .seconds(1)
+    /// How often a process logs that its passes fail.
+    private static let logInterval: Duration = .seconds(60)
     /// What Redis needs for a cell beside the value.
     private static let bytesPerKey: Int64 = 400
 
@@ -24,17 +26,15 @@ struct QuorumFill {
 
     /// Makes a pass whenever one is due, until the task is cancelled.
     static func watch(_ table: QuorumTable, moving move: @escaping QuorumTable.Move, log: (any LogSink)?) async {
-        var isFailing = false
+        var nextLog = table.clock.now
         repeat {
             do {
                 var pass = try await Self.duePass(over: table, moving: move)
-                guard try await pass?.run() != nil else { continue }
-                isFailing = false
-            } catch  where !Task.isCancelled && !isFailing {
-                isFailing = true
-                log?.log("sessions are not on all servers", at: .warning, fields: ["error": "\(error)"])
+                try await pass?.run()
             } catch {
-                // The failure was logged, or the service stops.
+                guard !Task.isCancelled, table.clock.now >= nextLog else { continue }
+                nextLog = table.clock.now.after(Self.logInterval)
+                log?.log("sessions are not on all servers", at: .warning, fields: ["error": "\(error)"])
             }
         } while (try? await table.clock.sleep(for: Self.interval)) != nil
     }
@@ -81,6 +81,8 @@ struct QuorumFill {
         let sources = try self.servers.voters(among: before, in: namespace)
         let cells = QuorumServers.cells(of: namespace)
         try await self.requireRoom(on: targets.map(\.server), for: cells, of: sources.map(\.server), in: namespace)
+        var begun: [QuorumServers.Reading] = []
+        for target in targets { begun.append(try await self.servers.beginFill(of: target, in: namespace)) }
         for source in sources {
             try await self.servers.forEachBatch(in: cells, on: source.server) { keys in
                 try await self.reportProgress()
@@ -88,7 +90,7 @@ struct QuorumFill {
             }
         }
         for source in sources { try self.servers.require(source.run, on: source.server) }
-        for target in targets { try await self.servers.markFilled(target, in: namespace) }
+        for target in begun { try await self.servers.markFilled(target, in: namespace) }
     }
 
     private func copy(_ keys: [String], in namespace: String, to targets: [Int]) async throws {

@@ -15,6 +15,8 @@ final class QuorumServers: Sendable {
         let run: String?
         /// The run for which the server was filled; `nil` if it never was.
         let marker: [UInt8]?
+        /// The version of the marker, which is empty during the first fill; `nil` if the server has none.
+        var markerVersion: UInt64?
         var cells: [QuorumCell]
         /// The version of each cell on the server.
         var versions: [UInt64]
@@ -132,7 +134,8 @@ final class QuorumServers: Sendable {
         return Reading(
             server: server,
             run: self.run(of: server),
-            marker: entries[0].payload,
+            marker: entries[0].payload.flatMap { $0.isEmpty ? nil : $0 },
+            markerVersion: entries[0].payload == nil ? nil : entries[0].version,
             cells: entries.dropFirst().map(QuorumCell.init),
             versions: entries.dropFirst().map(\.version)
         )
@@ -176,14 +179,30 @@ final class QuorumServers: Sendable {
         throw CacheError.contention
     }
 
-    /// Lets a server vote for as long as the run of a reading lasts.
-    func markFilled(_ reading: Reading, in namespace: String) async throws {
-        let write = TierWrite(
-            key: Self.markerKey,
-            payload: Self.marker(of: reading.run),
-            timeToLive: TierReadPurpose.longestStorage
-        )
-        _ = try await self.shards[reading.server].tier.write([write], in: Self.cells(of: namespace))
+    /// Gives a server without a marker an empty one, whose loss shows that the server was flushed during the fill.
+    func beginFill(of reading: Reading, in namespace: String) async throws -> Reading {
+        guard reading.markerVersion == nil else { return reading }
+        var reading = reading
+        reading.markerVersion = try await self.writeMarker([], in: namespace, on: reading.server)
+        return reading
+    }
+
+    /// Lets a server vote for as long as the run lasts in which its fill has begun.
+    func markFilled(_ begun: Reading, in namespace: String) async throws {
+        let present = try await self.read([], in: namespace, on: begun.server)
+        if present.isFilled { return }
+        guard present.markerVersion == begun.markerVersion else {
+            throw CacheError(.tierUnavailable, "\(self.shards[begun.server].name) has lost its keys meanwhile")
+        }
+        _ = try await self.writeMarker(Self.marker(of: begun.run), in: namespace, on: begun.server)
+    }
+
+    /// Returns the version of the marker.
+    private func writeMarker(_ marker: [UInt8], in namespace: String, on server: Int) async throws -> UInt64 {
+        let write = TierWrite(key: Self.markerKey, payload: marker, timeToLive: TierReadPurpose.longestStorage)
+        let reply = try await self.shards[server].tier.write([write], in: Self.cells(of: namespace)).first
+        guard case .written(let version)? = reply else { throw CacheError.contention }
+        return version
     }
 
     /// Lists the keys that a server has in a namespace of the tier; a batch can be empty.

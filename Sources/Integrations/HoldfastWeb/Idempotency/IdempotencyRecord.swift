@@ -46,12 +46,12 @@ struct IdempotencyRecord: Sendable {
         return if case .handled(let response) = state { response } else { nil }
     }
 
-    /// Returns the stored response to a request that has not got its lock; if the store fails, it throws that refusal.
-    func replay<Response: WebResponse>(orThrow refusal: any Error) async throws -> Response? {
-        do { return try await self.replay() } catch let failure as Rejection
-            where failure.httpStatus == .serviceUnavailable
-        {
-            throw refusal
+    /// Returns the stored response; `nil` also while the store is unavailable.
+    func replayIfAvailable<Response: WebResponse>() async throws -> Response? {
+        do {
+            return try await self.replay()
+        } catch let failure as Rejection where failure.httpStatus == .serviceUnavailable {
+            return nil
         }
     }
 

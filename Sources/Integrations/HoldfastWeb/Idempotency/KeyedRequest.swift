@@ -34,7 +34,7 @@ final class KeyedRequest<Exchange: WebExchange>: Sendable {
             }
         } catch  where !self.hasLocked.load(ordering: .relaxed) {
             // A stored response needs no lock, which a process that has died can still hold.
-            guard let response: Response = try await self.record.replay(orThrow: error) else { throw error }
+            guard let response: Response = try await self.record.replayIfAvailable() else { throw error }
             return response
         }
     }

@@ -200,6 +200,19 @@ struct QuorumModelTests {
         #expect(try await redlock.get("0") == nil)
     }
 
+    @Test func `a server that is flushed while it is filled gets no vote`() async throws {
+        let redlock = try Redlock()
+        try await redlock.fill()
+        for key in 0..<20 { #expect(try await redlock.driver.create("\(key)", code: 1)) }
+        redlock.servers[0].restart(with: .nothing)
+        redlock.servers[0].flush(QuorumServers.cells(of: "persist"), afterWrites: 10)
+        await #expect(throws: CacheError.self) { try await redlock.fill() }
+        #expect(await !redlock.mayTakeServerDown())
+        redlock.clock.advance(by: .seconds(3))
+        try await redlock.fill()
+        #expect(await redlock.mayTakeServerDown())
+    }
+
     @Test func `a restart during the move loses no value of 0.4`() async throws {
         let redlock = try Redlock()
         let keys = (0..<20).map(String.init)

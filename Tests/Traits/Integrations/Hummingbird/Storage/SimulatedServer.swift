@@ -18,6 +18,11 @@ final class SimulatedServer: RestartableTier, MeasuredTier {
         let end: ContinuousClock.Instant
     }
 
+    private struct Flush {
+        let namespace: String
+        var writesLeft: Int
+    }
+
     private struct State {
         var cells: [String: [String: Entry]] = [:]
         var snapshot: [String: [String: Entry]] = [:]
@@ -28,6 +33,7 @@ final class SimulatedServer: RestartableTier, MeasuredTier {
         var largestCall = 0
         var maximumMemory: Int64?
         var restartsInListing: String?
+        var flush: Flush?
     }
 
     private static let pageSize = 100
@@ -73,6 +79,11 @@ final class SimulatedServer: RestartableTier, MeasuredTier {
     /// Makes the next listing of a shard's namespace skip keys after an empty page, as a restart of Redis does.
     func restartDuringListing(of namespace: String) { self.state.withLock { $0.restartsInListing = namespace } }
 
+    /// Makes the server lose a namespace after some writes to it, without a restart, as `FLUSHALL` does.
+    func flush(_ namespace: String, afterWrites writes: Int) {
+        self.state.withLock { $0.flush = Flush(namespace: namespace, writesLeft: writes) }
+    }
+
     func takeSnapshot() { self.state.withLock { $0.snapshot = $0.cells } }
 
     func restart(with remains: Remains) {
@@ -114,7 +125,12 @@ final class SimulatedServer: RestartableTier, MeasuredTier {
         guard self.fault != .full else { throw CacheError(.tierUnavailable, "\(self.name) is full") }
         let now = self.clock.now
         return self.state.withLock { state in
-            writes.map { write in
+            if state.flush?.namespace == namespace { state.flush?.writesLeft -= 1 }
+            if state.flush?.writesLeft == -1 {
+                state.cells[namespace] = nil
+                state.flush = nil
+            }
+            return writes.map { write in
                 if let entry = state.cells[namespace]?[write.key], now < entry.end,
                     ![.always, .version(entry.version)].contains(write.condition)
                 {
