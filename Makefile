@@ -30,7 +30,7 @@ UNCHECKED := $(foreach option,-sil-verify-none -disable-sil-ownership-verifier -
 # DEBUG_INFO=none compiles the tests sooner, and leaves backtraces without lines.
 DEBUG := $(if $(DEBUG_INFO),-debug-info-format $(DEBUG_INFO))
 # What tests are compiled with. RedisTLS brings BoringSSL, a quarter of the whole build: `make faults ONLY=tls`.
-TRAITS := $(INDEX) $(UNCHECKED) $(DEBUG) --traits Logging,Metrics,Tracing,ServiceLifecycle,Postgres
+TRAITS := $(INDEX) $(UNCHECKED) $(DEBUG) --traits Logging,Metrics,Tracing,ServiceLifecycle,Postgres,ZooKeeper
 
 TESTS := $(TRAITS) --scratch-path "$(BUILD)"
 
@@ -38,7 +38,7 @@ TESTS := $(TRAITS) --scratch-path "$(BUILD)"
 ALSO ?=
 # What `make traits` tests: all traits, most of them with packages that nothing else needs.
 EXTRAS := --scratch-path "$(TRAITS_BUILD)" $(INDEX) $(UNCHECKED) $(DEBUG) \
-	--traits Logging,Metrics,Tracing,ServiceLifecycle,Postgres,Configuration,Macros,Hummingbird,HTTPClient,LZ4,Snappy,Zstd,Encryption,Protobuf,YAML,RedisTLS,ServerTLS
+	--traits Logging,Metrics,Tracing,ServiceLifecycle,Postgres,ZooKeeper,Configuration,Macros,Hummingbird,HTTPClient,LZ4,Snappy,Zstd,Encryption,Protobuf,YAML,RedisTLS,ServerTLS
 
 # What `make sanitize` and `make fuzz` compile with: whole modules without optimisation, which compiles fastest.
 INSTRUMENTED := -c release -Xswiftc -Onone -Xswiftc -enable-testing -Xswiftc -gline-tables-only
@@ -53,8 +53,9 @@ export WITH
 
 LIBRARIES := libhiredis-dev libpq-dev libsqlite3-dev zlib1g-dev liblzma-dev libzookeeper-mt-dev
 COMPRESSIONS := liblz4-dev libsnappy-dev libzstd-dev
-SERVERS := less tmux xz-utils redis-server postgresql pgbouncer memcached nats-server python3-pymemcache libzookeeper-java libslf4j-java openjdk-17-jre-headless
-FAULTS := redis-tools libfaketime openssl openjdk-17-jdk-headless libcurator-recipes-java python3-kazoo python3-redis python3-pip
+ZOOKEEPER := libzookeeper-java libslf4j-java openjdk-17-jre-headless
+SERVERS := less tmux xz-utils redis-server postgresql pgbouncer memcached nats-server python3-pymemcache $(ZOOKEEPER)
+FAULTS := stunnel4 redis-tools libfaketime openssl openjdk-17-jdk-headless libcurator-recipes-java python3-kazoo python3-redis python3-pip
 
 .PHONY: help demo examples check-examples unit test traits vapor optimised conformance server-faults faults chaos soak check-soak check mutants fuzz sanitize lint api release portability docs check-docs check-manifests format bench bench-cache instructions command program install install-server package clean
 
@@ -70,7 +71,7 @@ demo: ## Show workers, a crash and a late writer on one lock (2 minutes the firs
 	@.build-demo/debug/holdfast-demo
 
 examples: ## Build and run the programs in Examples (10 minutes the first time)
-	@.ci/bootstrap $(LIBRARIES) redis-server postgresql python3-redis curl
+	@.ci/bootstrap $(LIBRARIES) redis-server postgresql python3-redis curl $(ZOOKEEPER)
 	@Examples/run
 
 unit: ## Run the unit tests, which need no server (FILTER=name for some)
@@ -86,14 +87,15 @@ test: ## Run the unit and integration tests (ONLY=redis,… or FILTER=name for s
 	@[ -n "$(ONLY)$$HOLDFAST_FILTER" ] || Tests/Documentation/check.py "$(BUILD)/debug/Modules"
 	@HOLDFAST_TESTS=unit,integration .ci/test $(SWIFT) test $(TESTS) --skip-build
 
-check-examples: ## Run the examples that need no further packages, after `make test` (1 minute)
-	@.ci/bootstrap redis-server postgresql python3-redis
+check-examples: ## Run the examples that need no further packages, after `make test` (2 minutes)
+	@.ci/bootstrap redis-server postgresql python3-redis $(ZOOKEEPER)
 	@HOLDFAST_TESTS=unit,integration,example $(COMPILE) .ci/quietly $(SWIFT) build $(TESTS) --build-tests
 	@PROGRAMS="$(abspath $(BUILD))/debug" Examples/run
+	@PROGRAMS="$(abspath $(BUILD))/debug" LOCKS=redlock Examples/run Inventory
 
 traits: ## Test what needs further packages: macros, Hummingbird, encryption, … (ONLY=macros,…; 15 minutes the first time)
 	@.ci/bootstrap $(LIBRARIES) $(COMPRESSIONS) redis-server postgresql memcached nats-server openssl libfaketime prometheus python3-venv curl nginx-light \
-		libzookeeper-java libslf4j-java openjdk-17-jre-headless
+		$(ZOOKEEPER)
 	@.ci/say "$(TRAITS_BUILD)" "compiling with swift-syntax, hummingbird, swift-crypto and others" "15 minutes"
 	@Tests/Traits/Values/Python/Partners/install
 	@case "$(ONLY)" in "" | *macros*) HOLDFAST_TESTS=plugin $(COMPILE) .ci/quietly $(SWIFT) test $(EXTRAS) --disable-xctest ;; esac
@@ -137,7 +139,7 @@ faults: ## Kill, stop and cut off servers, and measure (ONLY=redis,zookeeper,…
 	@SWIFT="$(SWIFT)" TRAITS="$(TRAITS)" Tests/Faults/run
 
 # What `make chaos` and `make mutants` need, and where they write their tables.
-CHAOS_SERVERS := redis-server postgresql pgbouncer libzookeeper-java libslf4j-java openjdk-17-jre-headless
+CHAOS_SERVERS := redis-server postgresql pgbouncer $(ZOOKEEPER)
 CHAOS_PAGE := $(if $(filter yes,$(WRITE)),Docs/Internals/Testing.md)
 
 # The URL can contain a password, so it is not an argument, and `make` must not expand a `$` in it.
@@ -151,11 +153,11 @@ chaos: ## Check safety under random faults, and progress while one server fails,
 		"DURATION=$(DURATION)" PAGE=$(CHAOS_PAGE)
 
 # Only the service is optimised; its clients, its judge and `holdfast serve` share the build of `make traits`.
-soak: ## Judge a service that uses all parts together, under faults and pressure (ONLY=postgres,redis,redlock, DAYS=, PRESSURE=, SEED=, DURATION=, FROM=commit, WRITE=yes)
-	@.ci/bootstrap $(LIBRARIES) $(COMPRESSIONS) redis-server postgresql
+soak: ## Judge a service that uses all parts together, under faults and pressure (ONLY=postgres,redis,redlock,zookeeper, DAYS=, PRESSURE=, SEED=, DURATION=, FROM=commit, WRITE=yes)
+	@.ci/bootstrap $(LIBRARIES) $(COMPRESSIONS) redis-server postgresql $(ZOOKEEPER)
 	@.ci/say .build-soak "compiling the service and its judge" "25 minutes"
 	@$(COMPILE) Tests/Chaos/Soak/compile "$(FROM)" .ci/quietly $(SWIFT) build -c release -debug-info-format none \
-		$(UNCHECKED) --traits Logging,Postgres,Hummingbird
+		$(UNCHECKED)
 	@for program in holdfast holdfast-serve HoldfastChaos; do \
 		HOLDFAST_TESTS=fault,soak $(COMPILE) .ci/quietly $(SWIFT) build $(EXTRAS) --product $$program || exit; \
 	done

@@ -40,6 +40,7 @@ let package = Package(
         .trait(name: "ServiceLifecycle", description: "LockService conforms to ServiceLifecycle.Service."),
         .trait(name: "Configuration", description: "HoldfastService(config:), with swift-configuration."),
         .trait(name: "Postgres", description: "postgres:// in HoldfastKit, with libpq."),
+        .trait(name: "ZooKeeper", description: "zookeeper:// in HoldfastKit, with libzookeeper-mt."),
         .trait(name: "TLS", description: "TLS to Redis, Memcached, NATS and Hazelcast.", enabledTraits: ["RedisTLS"]),
         .trait(name: "RedisTLS", description: "The same as TLS, with swift-nio-ssl, which compiles BoringSSL."),
         .trait(name: "ServerTLS", description: "TLS of holdfast-serve.", enabledTraits: ["Hummingbird", "RedisTLS"]),
@@ -204,7 +205,8 @@ area("Integrations") {
     let setup: Uses = cache + ["HoldfastSetup"] + logging + metrics
     module("HoldfastSetup", uses: cache + logging + metrics)
     module("HoldfastPostgresKit", uses: setup + ["HoldfastPostgres", "HoldfastPostgresCache"])
-    module("HoldfastKit", uses: setup + usualStores + use("HoldfastPostgresKit", if: "Postgres") + configuration)
+    let optionalStores = use("HoldfastPostgresKit", if: "Postgres") + use("HoldfastZooKeeper", if: "ZooKeeper")
+    module("HoldfastKit", uses: setup + usualStores + optionalStores + configuration)
     let webLayer: Uses = ["HoldfastHTTP", "HoldfastWeb", "HoldfastPrometheus"]
     module("HoldfastVapor", uses: setup + ["HoldfastPostgresKit"] + webLayer + webTypes + vapor)
     module("HoldfastHTTP", uses: cache + http)
@@ -301,7 +303,12 @@ tests("Values/Python", .unit, uses: ["HoldfastPython", "HoldfastCodec"])
 let pythonScripts = ["Partners", "codecs", "codecs.py", "tiers", "tiers.py"]
 tests("Values/Python", .trait, uses: ["HoldfastPython", "HoldfastCodec", "RedisTestSupport"], scripts: pythonScripts)
 let kit: Uses = ["HoldfastKit", "RedisTestSupport"]
-tests("Integrations/Kit", .integration, .trait, uses: kit + configuration + lifecycle + recorders)
+tests(
+    "Integrations/Kit",
+    .integration,
+    .trait,
+    uses: kit + ["HoldfastFileCache"] + configuration + lifecycle + recorders
+)
 tests("Integrations/Alerts", .unit, .integration, uses: ["HoldfastAlerts"])
 tests("Integrations/Prometheus", .unit, uses: ["HoldfastPrometheus"] + recorders)
 tests("Integrations/GRDB", .integration, uses: ["HoldfastGRDB"])
@@ -423,6 +430,7 @@ if kinds.contains("example") {
     example("WorkerService", uses: ["HoldfastKit"] + telemetry + recorders)
     example("QueueConsumer", uses: ["HoldfastKit"] + redis)
     example("SharedCache", uses: ["HoldfastKit"])
+    example("Inventory", uses: ["HoldfastKit"], exclude: ["demo.sh", "servers.sh"])
     example("MixedLanguages", uses: ["HoldfastKit"], exclude: ["demo.sh", "letters.py"])
 }
 if words("HOLDFAST_TESTS").contains("trait") {

@@ -17,7 +17,11 @@ let package = Package(
     platforms: [.macOS(.v15)],
     dependencies: [
         // In your own package, `.package(url:from:traits:)` with the git address of Holdfast takes this place.
-        .package(name: "holdfast", path: "..", traits: ["Hummingbird", "Logging", "Metrics", "ServiceLifecycle"]),
+        .package(
+            name: "holdfast",
+            path: "..",
+            traits: ["Hummingbird", "Logging", "Metrics", "ServiceLifecycle", "ZooKeeper"]
+        ),
         // `traits: []` leaves out its optional parts, which these examples do not use.
         .package(url: "https://github.com/hummingbird-project/hummingbird.git", from: "2.28.1", traits: []),
         .package(url: "https://github.com/apple/swift-log.git", from: "1.16.2"),
@@ -50,6 +54,7 @@ let package = Package(
             exclude: ["demo.sh"]
         ),
         example("SharedCache", [kit]),
+        example("Inventory", [kit], exclude: ["demo.sh", "servers.sh"]),
         example("FencedStorage", [locks, sqlite]),
         example(
             "QueueConsumer",

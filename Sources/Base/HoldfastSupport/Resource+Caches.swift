@@ -26,3 +26,11 @@ extension Resource {
         return parts.count < 2 ? nil : parts.map { PercentEncoding.decode(Substring($0)) ?? "" }
     }
 }
+
+extension ResourcePattern {
+    /// Whether the lock of a load can match the pattern.
+    package var mayMatchLoads: Bool {
+        let start = self.description.prefix { $0 != "*" && $0 != "?" }
+        return start.hasPrefix(Resource.loadPrefix) || Resource.loadPrefix.hasPrefix(start)
+    }
+}

@@ -22,7 +22,7 @@ package struct StoreKind: Sendable {
         StoreKind("redis+sentinel://HOST,HOST,HOST/NAME", is: "Redis Sentinel", for: Self.server.union([.executor])),
         StoreKind("redis+cluster://HOST,HOST", is: "a Redis Cluster", for: Self.server.union([.executor])),
         StoreKind("redis://HOST,HOST,HOST", is: "several Redis servers", for: Self.server.subtracting([.semaphores])),
-        StoreKind("zookeeper://HOST,HOST,HOST/PATH", is: "ZooKeeper", for: [.locks, .semaphores]),
+        StoreKind("zookeeper://HOST,HOST,HOST/PATH", is: "ZooKeeper", for: [.locks, .semaphores, .service]),
         StoreKind("sqlite:PATH", is: "a SQLite file", for: [.locks, .semaphores, .service, .executor]),
         StoreKind("file:/DIRECTORY", is: "a directory", for: Self.server.union([.executor])),
         StoreKind("memcached://HOST", is: "Memcached", for: [.caches]),

@@ -58,6 +58,31 @@ package enum SystemSocket {
         return true
     }
 
+    /// Sends bytes on a new TCP connection, and blocks until the first bytes of the reply; empty if there is none.
+    package static func firstReply(to bytes: [UInt8], host: String, port: String, timeoutInSeconds: Int) -> [UInt8] {
+        var hints = addrinfo()
+        hints.ai_protocol = Int32(IPPROTO_TCP)
+        var addresses: UnsafeMutablePointer<addrinfo>?
+        guard getaddrinfo(host, port, &hints, &addresses) == 0, let first = addresses else { return [] }
+        defer { freeaddrinfo(first) }
+        for address in sequence(first: first.pointee, next: { $0.ai_next?.pointee }) {
+            let descriptor = socket(address.ai_family, address.ai_socktype, address.ai_protocol)
+            guard descriptor >= 0 else { continue }
+            defer { close(descriptor) }
+            _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC)
+            var timeout = timeval(tv_sec: timeoutInSeconds, tv_usec: 0)
+            for option in [SO_SNDTIMEO, SO_RCVTIMEO] {
+                setsockopt(descriptor, SOL_SOCKET, option, &timeout, socklen_t(MemoryLayout<timeval>.size))
+            }
+            guard connect(descriptor, address.ai_addr, address.ai_addrlen) == 0, Self.sendAll(bytes, on: descriptor)
+            else { continue }
+            var reply = [UInt8](repeating: 0, count: 16)
+            let count = reply.withUnsafeMutableBytes { recv(descriptor, $0.baseAddress, $0.count, 0) }
+            return Array(reply.prefix(max(0, count)))
+        }
+        return []
+    }
+
     /// Makes a call with the address of a port on 127.0.0.1.
     package static func withAddress(ofLoopbackPort port: UInt16, call: AddressCall) -> Int32 {
         var address = sockaddr_in()

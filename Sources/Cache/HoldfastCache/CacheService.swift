@@ -82,8 +82,10 @@ public final class CacheService: Sendable {
     typealias Job = ServiceTasks.Job
 
     let configuration: CacheServiceConfiguration
-    /// Where loads claim their keys; `nil` without a tier.
+    /// Where loads claim their keys, unless they need a short session; `nil` without a tier.
     let claims: ClaimLocator?
+    /// The locator for each `loadLease` of the shared caches.
+    let claimsByLease = Mutex<[Duration: ClaimLocator]>([:])
     /// The locks of writes, whose tokens the source compares for ever, so they cannot come from a tier.
     let writeLocks: GuardedLocks?
     /// The name of this process in the entries that it writes to the tier.
@@ -123,8 +125,8 @@ public final class CacheService: Sendable {
     ///   - tier: The store of shared caches; `nil` for caches of this process only. The service runs it.
     ///   - bus: Tells other processes about changes. Without one, a process notices changes of others when an entry
     ///     expires. The service runs it.
-    ///   - locks: Lets one process load a key for all; run it beside this service. Without one, each process loads the
-    ///     key, unless the tier ``CacheTier/keepsLoadLocks``.
+    ///   - locks: Lets one process load a key for all; run it beside this service. Without one, the tier does that if
+    ///     it ``CacheTier/keepsLoadLocks``.
     ///   - observer: Receives events and reports.
     ///   - clock: The clock of lifetimes and timeouts; replace it in tests.
     ///   - generator: The source of randomness.
@@ -245,6 +247,8 @@ public final class CacheService: Sendable {
         }
         guard !isTaken else { throw CacheError(.invalidArgument, "the service already has a cache named \(name)") }
         if let tierClient = cache.tierClient {
+            // A session of the loads connects before the first one needs it.
+            _ = self.claims(forLease: tierClient.loadLease)
             self.tasks.add { await tierClient.recovery.run() }
             self.tasks.add { await cache.searchMissedInvalidations(in: tierClient) }
         }
@@ -536,6 +540,7 @@ extension CacheService {
                     group.addTask { try await self.hold { await tier.run() } }
                     group.addTask { await tier.watch { self.caches.first { $0.recovery != nil }?.name } }
                 }
+                if let locks = self.writeLocks { group.addTask { await locks.watch() } }
                 if let bus = self.bus { group.addTask { await self.listen(bus) } }
                 if let responder = self.responder { group.addTask { await responder.run(for: self) } }
                 defer {

@@ -43,6 +43,8 @@ public final class HoldfastService: Sendable {
     public let caches: CacheService
     /// The lock service of ``caches``.
     private let loadLocks: LockService
+    /// Whether the tier is in a store of its own, whose refusal the locks do not find.
+    private let hasSecondStore: Bool
     let jobs = ServiceJobs()
     private let stopRequest = Wakeup()
     private let state = Mutex(State())
@@ -64,7 +66,14 @@ public final class HoldfastService: Sendable {
     /// Joins services whose caches may have a lock service of their own, which accepts more servers.
     ///
     /// If only `locks` is refused by the store, its calls throw the reason and the caches go on.
-    package init(locks: LockService, caches: CacheService, loadLocks: LockService, logsFailures: Bool = true) {
+    package init(
+        locks: LockService,
+        caches: CacheService,
+        loadLocks: LockService,
+        hasSecondStore: Bool = false,
+        logsFailures: Bool = true
+    ) {
+        self.hasSecondStore = hasSecondStore
         self.locks = locks
         self.caches = caches
         self.loadLocks = loadLocks
@@ -161,6 +170,7 @@ public final class HoldfastService: Sendable {
 
     /// Gives the store its one chance to refuse the service.
     private func finishStart() async {
+        if let refusal = await self.refusalOfSecondStore() { _ = self.refuseStart(refusal) }
         let failure = await self.firstFailure()
         if failure?.isPassing != true {
             // The parts find a refusal themselves, and only they know whether it ends them.
@@ -177,8 +187,8 @@ public final class HoldfastService: Sendable {
         }
     }
 
-    /// Ends the service for a job that the store refuses, unless the start is over; returns whether it does.
-    @Sendable private func refuseJob(_ error: any Error) -> Bool {
+    /// Ends the service for a job or a tier that its store refuses, unless the start is over; returns whether it does.
+    @Sendable private func refuseStart(_ error: any Error) -> Bool {
         guard self.failStart(error) else { return false }
         self.fail(error)
         return true
@@ -195,10 +205,26 @@ public final class HoldfastService: Sendable {
         }
     }
 
+    /// Reads from the tier of a second URL, and returns the error unless it is an outage.
+    private func refusalOfSecondStore() async -> LockError? {
+        guard self.hasSecondStore, !self.hasEnded, self.state.withLock({ !$0.hasStarted }) else { return nil }
+        do {
+            try await self.caches.sharedTier?.checkAccess()
+            return nil
+        } catch {
+            guard let error = error as? CacheError, error.code == .tierRefused else { return nil }
+            return LockError(
+                .storeRefused,
+                "the store of the caches refuses this program: \(error.message)",
+                underlying: error
+            )
+        }
+    }
+
     private func work() async throws {
         var parts: [@Sendable () async throws -> Void] = [
             { try await self.caches.work() }, { try await self.loadLocks.runUntilStopped(endingIf: self.failStart) },
-            { await self.jobs.run(endingIf: self.refuseJob) },
+            { await self.jobs.run(endingIf: self.refuseStart) },
         ]
         // Each call of these locks throws the error that has ended them.
         if self.locks !== self.loadLocks {

@@ -185,7 +185,8 @@ extension CacheService {
         guard let tier = self.tier else {
             throw CacheError(
                 .invalidArgument,
-                "a shared cache needs a tier: CacheService(tier:bus:locks:), or the URL memory:, \(StoreKind.with(.caches, .service).forms)"
+                "a shared cache needs a tier, and this service has only locks; pass cachesURL: or set HOLDFAST_CACHES_STORE "
+                    + "to memory:, \(StoreKind.with(.caches, .service).forms), or use CacheService(tier:bus:locks:)"
             )
         }
         guard codec.id > 0 else { throw CacheError(.invalidArgument, "a codec's id must be 1 to 255") }

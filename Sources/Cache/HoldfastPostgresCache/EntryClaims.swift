@@ -5,6 +5,7 @@ import HoldfastCache
 import HoldfastCore
 import HoldfastKeyValue
 import HoldfastPostgresClient
+import HoldfastSupport
 
 /// The claims of loads in the rows of `cache_entries`; see `claims.sql`.
 struct EntryClaims: ClaimStore {
@@ -64,19 +65,20 @@ struct EntryClaims: ClaimStore {
     func subscribe(_ event: Wakeup) -> SignalSubscription { self.signals.subscribe(event) }
 
     /// Reads items, the first of which are the entries of keys, and claims the keys that have none.
-    func get(_ names: [String], claiming keys: [String], for claimant: Claimant) async throws -> [KeyValueItem] {
+    func get(_ names: [String], claiming keys: [String], for claimant: Claimant) async throws
+        -> (items: [KeyValueItem], claims: [String: ClaimReply])
+    {
         let read = Self.command("read", of: claimant)
         let replies: [Reply]
-        claimant.willRequest(keys)
         do {
             replies = try await self.send(names.enumerated().map { "\($1)\t\($0 < keys.count ? read : "get")" })
         } catch let error as CacheError where (error.underlying as? PostgresFailure)?.mayAllowReads == true {
-            for key in keys { claimant.note(nil, for: key) }
-            return try await self.table.get(names)
+            return (try await self.table.get(names), [:])
         }
-        for (key, reply) in zip(keys, replies) { claimant.note(reply.claim(), for: key) }
-        if replies.contains(where: { $0.result == "?" }) { return try await self.table.get(names) }
-        return try zip(names, replies).map { try EntryTable.item(named: $0, in: $1.result) }
+        var claims: [String: ClaimReply] = [:]
+        for (key, reply) in zip(keys, replies) { claims[key] = reply.claim() }
+        if replies.contains(where: { $0.result == "?" }) { return (try await self.table.get(names), claims) }
+        return (try zip(names, replies).map { try EntryTable.item(named: $0, in: $1.result) }, claims)
     }
 
     func claim(_ requests: [ClaimRequest], for claimant: Claimant) async throws -> [ClaimReply] {
@@ -91,11 +93,24 @@ struct EntryClaims: ClaimStore {
         _ = try await self.send(Self.command("renew", of: claimant), for: keys, in: claimant.namespace)
     }
 
-    func end(_ keys: [String], for claimant: Claimant, with outcome: ClaimOutcome) async throws {
+    func end(_ keys: [String], for claimant: Claimant, with outcome: ClaimOutcome) async throws -> [String] {
         // The write of an entry has ended its claim.
-        guard outcome != .stored else { return }
+        guard outcome != .stored else { return [] }
         let command = Self.command("end", of: claimant) + (outcome.dismissesWaiters ? "\t\(outcome.rawValue)" : "")
         _ = try await self.send(command, for: keys, in: claimant.namespace)
+        // The server notifies the waiters.
+        return []
+    }
+
+    func claimedKeys() async throws -> [ClaimedKey]? {
+        var claimed: [ClaimedKey] = []
+        for names in try await EntryInventory(pool: self.pool).claimedItems().chunked(by: CacheLimits.maximumBatch) {
+            for (name, reply) in zip(names, try await self.send(names.map { "\($0)\tstatus" })) {
+                guard let item = ItemName(text: name), let key = item.key, let holder = reply.holder else { continue }
+                claimed.append(ClaimedKey(as: Resource(loadOf: key, in: item.namespace), by: holder))
+            }
+        }
+        return claimed
     }
 
     func holders(of keys: [String], in namespace: String, isWaiting: Bool) async throws -> [Holder?] {

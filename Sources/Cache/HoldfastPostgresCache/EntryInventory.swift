@@ -44,6 +44,17 @@ struct EntryInventory: Sendable {
         return (items, rows.count < Self.listedRows ? nil : rows.last.map { ">" + $0[0] })
     }
 
+    /// Returns the names of the items that a load has claimed, which needs version 3 of the schema.
+    func claimedItems() async throws -> [String] {
+        try await self.query(
+            """
+            SELECT name FROM \(self.table)
+            WHERE \(Self.range) AND claimant IS NOT NULL AND claimed_until > pg_catalog.now()
+            """,
+            within: Self.bounds("", after: nil)
+        )
+    }
+
     /// Counts the entries and tombstones of a page, and returns the other items: generations and damaged ones.
     func count(_ namespace: String?, after cursor: String?) async throws -> (KeyCountPage, others: [KeyValueItem]) {
         let rows = try await self.query(

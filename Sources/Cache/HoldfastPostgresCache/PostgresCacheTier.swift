@@ -132,9 +132,19 @@ public final class PostgresCacheTier: CacheTier, CountingTier, ClaimingTier, Tag
             return try await self.tier.readVersions(keys, in: namespace, by: self.table.versions)
         }
         guard let claimant = purpose.claimant else { return try await self.read(keys, in: namespace) }
-        return try await self.tier.read(keys, in: namespace) {
-            try await self.entryClaims.get($0, claiming: keys, for: claimant)
+        let claims = Mutex<[String: ClaimReply]>([:])
+        var reading = try await self.tier.read(keys, in: namespace) { names in
+            let found = try await self.entryClaims.get(names, claiming: keys, for: claimant)
+            claims.withLock { $0 = found.claims }
+            return found.items
         }
+        reading.claims = claims.withLock { $0 }
+        return reading
+    }
+
+    /// The server ends a claim with each write of its entry.
+    package func writeEndingClaims(_ writes: [TierWrite], in namespace: String) async throws -> [ClaimedWriteReply] {
+        try await self.write(writes, in: namespace).map { ClaimedWriteReply($0) }
     }
 
     /// Writes entries, after reading them unless a load has just done so.

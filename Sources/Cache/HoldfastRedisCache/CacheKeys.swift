@@ -2,6 +2,7 @@
 
 import HoldfastCore
 import HoldfastRedisClient
+import HoldfastSupport
 
 /// The keys of one namespace on a server.
 ///
@@ -74,6 +75,20 @@ struct CacheKeys: Sendable {
 
     /// Returns a glob pattern that matches all entries whose keys start with a prefix.
     func glob(_ prefix: String) -> String { Self.literal(self.start + prefix) + "*" }
+
+    /// Returns a glob pattern that matches the claims of all namespaces.
+    static func globOfClaims(prefix: String) -> String { Self.literal(prefix) + "{*}:c:*" }
+
+    /// Returns what a key on the server claims, or `nil` if it is no claim.
+    static func claim(in bytes: [UInt8], prefix: String) -> (namespace: String, key: String)? {
+        let name = bytes.dropFirst(prefix.utf8.count + 1).prefix { $0 != UInt8(ascii: "}") }
+        guard let namespace = PercentEncoding.decode(Substring(decoding: name, as: UTF8.self)) else { return nil }
+        let start = Array(CacheKeys(prefix: prefix, namespace: namespace).claims.utf8)
+        guard bytes.starts(with: start), let key = String(validating: bytes[start.count...], as: UTF8.self) else {
+            return nil
+        }
+        return (namespace, key)
+    }
 
     /// Returns a glob pattern that matches only this text.
     static func literal(_ text: String) -> String {

@@ -41,11 +41,13 @@ extension RedisCacheTier {
         let entries = keys.map { names.entry($0) }
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
             var found: Found
-            if let claimant = purpose.claimant,
-                let reading = try await RedisClaims(tier: self).read(keys, for: claimant)
-            {
-                let record = try Self.generationRecord(reading.generations)
-                found = Found(record: record, values: reading.values[...], time: reading.time)
+            var claiming: RedisClaims.Reading?
+            if let claimant = purpose.claimant {
+                claiming = try await RedisClaims(tier: self).read(keys, for: claimant)
+            }
+            if let claiming, claiming.hasWholeValues {
+                let record = try Self.generationRecord(claiming.generations)
+                found = Found(record: record, values: claiming.values[...], time: claiming.time)
             } else {
                 found = try await self.fetch(entries, names: names, for: purpose)
             }
@@ -72,10 +74,12 @@ extension RedisCacheTier {
                 self.losses.learn(minimum: found.record.minimum, in: namespace)
                 minimum = max(minimum, found.record.minimum)
             }
-            if purpose.reservation != nil { await self.decideOnLoadLocks() }
+            if purpose.reservation != nil { await self.locateClaims() }
             if purpose != .inspection { self.remember(found.record.marks.current, of: names, isCache: isCache) }
             let values = try await self.entries(in: found, at: entries, for: purpose, minimum: minimum)
-            return found.record.reading(values, minimum: minimum)
+            var reading = found.record.reading(values, minimum: minimum)
+            reading.claims = claiming?.replies(for: keys) ?? [:]
+            return reading
         }
     }
 
@@ -269,12 +273,22 @@ extension RedisCacheTier {
     /// - Throws: `CacheError`.
     public func keys(in namespace: String, prefix: String, after cursor: String?) async throws -> TierKeyPage {
         try CacheLimits.check([prefix], in: namespace)
+        let names = self.keys(namespace)
+        let page = try await self.scan(for: names.glob(prefix), after: cursor)
+        let keys = page.keys.compactMap(names.key(from:))
+        let isEntry = try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
+            try await self.client.atOnce(keys) { key throws(LockError) in try await self.isEntry(names.entry(key)) }
+        }
+        return TierKeyPage(keys: zip(keys, isEntry).filter(\.1).map(\.0), next: page.next)
+    }
+
+    /// Lists a page of the keys on all masters that match a pattern.
+    func scan(for glob: String, after cursor: String?) async throws -> (keys: [[UInt8]], next: String?) {
         // The cursor contains the number of a master and the cursor of its `SCAN`.
         let parts = (cursor ?? "0:0").split(separator: ":", omittingEmptySubsequences: false)
         guard parts.count == 2, let number = Int(parts[0]), number >= 0, let position = UInt64(parts[1]) else {
             throw CacheError(.invalidArgument, "the cursor is not a position in the list of keys of the redis tier")
         }
-        let names = self.keys(namespace)
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
             let masters: [RedisMaster] =
                 switch self.connection.access.servers {
@@ -282,24 +296,16 @@ extension RedisCacheTier {
                 case .cluster(let cluster): try await cluster.masters()
                 }
             // The cluster may have fewer masters than before.
-            guard number < masters.count else { return TierKeyPage(keys: [], next: nil) }
-            let scan = [
-                "SCAN", String(position), "MATCH", names.glob(prefix), "COUNT", String(Self.keysPerScan),
-            ]
+            guard number < masters.count else { return ([], nil) }
+            let scan = ["SCAN", String(position), "MATCH", glob, "COUNT", String(Self.keysPerScan)]
             guard let page = try await self.client.run(scan, on: .master(masters[number])).elements, page.count == 2,
                 let next = page[0].text.flatMap({ UInt64($0) }), let found = page[1].elements
             else { throw CacheFailure.unreadable }
-            var keys: [String] = []
+            var keys: [[UInt8]] = []
             // Compare bytes, because Swift's `String` can treat different keys as equal.
-            for case .string(let bytes) in Set(found) { if let key = names.key(from: bytes) { keys.append(key) } }
-            let isEntry = try await self.client.atOnce(keys) { key throws(LockError) in
-                try await self.isEntry(names.entry(key))
-            }
+            for case .string(let bytes) in Set(found) { keys.append(bytes) }
             let isLast = next == 0 && number + 1 == masters.count
-            return TierKeyPage(
-                keys: zip(keys, isEntry).filter(\.1).map(\.0),
-                next: isLast ? nil : next == 0 ? "\(number + 1):0" : "\(number):\(next)"
-            )
+            return (keys, isLast ? nil : next == 0 ? "\(number + 1):0" : "\(number):\(next)")
         }
     }
 

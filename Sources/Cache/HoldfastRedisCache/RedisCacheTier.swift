@@ -26,8 +26,8 @@ import Synchronization
 ///
 /// **Eviction.** The server may evict any key, under any policy. This costs loads, and never makes a removed or
 /// invalidated value valid again: lost generations are replaced by higher ones, and a loaded value is stored only while
-/// its key has the version that the load has read. A lock service refuses such a server; see
-/// ``init(_:prefix:keepsLoadLocks:)``.
+/// its key has the version that the load has read. A lock service refuses such a server, so leave out `locks:`;
+/// the tier then keeps the locks of loads.
 ///
 /// **A full server** that evicts nothing refuses new values. Removals, expiries and invalidations work, and a value that
 /// could not be replaced is removed.
@@ -118,6 +118,7 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
             server.counter = self
             server.gauge = self
             server.trimmer = self
+            server.isLockStore = true
         }
         traits.readsVersions = true
         traits.claims = self
@@ -127,10 +128,8 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
         return traits
     }
 
-    /// Whether a service without a lock service keeps the locks of its loads in this tier.
-    ///
-    /// Unless it was set, this is so once a load has found that the server evicts keys, which a lock service refuses.
-    public var keepsLoadLocks: Bool { self.locksLoads.withLock { $0 } ?? false }
+    /// Whether a service without a lock service keeps the locks of its loads in this tier; `true` unless it was set.
+    public let keepsLoadLocks: Bool
 
     package var claims: (any ClaimStore)? { self.hasAllKeys.load(ordering: .relaxed) ? self.visibleClaims : nil }
     package var visibleClaims: (any ClaimStore)? { RedisClaims(tier: self) }
@@ -141,8 +140,6 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
 
     /// Whether a load has found that one script can reach an entry and its claim.
     private let hasAllKeys = Atomic(false)
-    /// Whether the tier keeps the locks of loads; `nil` until the server has told its eviction policy.
-    private let locksLoads: Mutex<Bool?>
     let losses: LossDetector
     /// When this tier has changed the keys of entries and generations, which a replica must have.
     let changes = RecentChanges()
@@ -175,20 +172,15 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
         try self.init(connection, prefix: prefix, keepsLoadLocks: nil)
     }
 
-    /// Creates a tier that can keep the locks of loads, so that one process loads a key for all without a lock service.
+    /// Creates a tier, and says whether one process loads a key for all in a service without a lock service.
     ///
-    /// This works on a server that evicts keys, because a lost lock only costs another load.
-    ///
-    /// ```swift
-    /// let tier = try RedisCacheTier(redis, keepsLoadLocks: true)
-    /// let caches = try CacheService(tier: tier, bus: RedisCacheBus(redis))
-    /// ```
+    /// The tier's own locks work on a server that evicts keys, because a lost lock only costs another load.
     ///
     /// - Parameters:
     ///   - connection: The connections.
     ///   - prefix: The prefix of all keys; `nil` for keys as for ``init(_:)``.
-    ///   - keepsLoadLocks: Whether the tier keeps the locks of a service that has no lock service; `nil` to
-    ///     decide by the server's eviction policy.
+    ///   - keepsLoadLocks: Whether the tier keeps the locks of a service that has no lock service; `nil` means
+    ///     that it does.
     /// - Throws: `CacheError` with code `invalidArgument` if the prefix is invalid.
     public init(_ connection: RedisCacheConnection, prefix: String? = nil, keepsLoadLocks: Bool?) throws(CacheError) {
         let prefix = prefix ?? connection.prefix + Self.defaultPrefix
@@ -202,7 +194,7 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
         }
         self.connection = connection
         self.prefix = prefix
-        self.locksLoads = Mutex(keepsLoadLocks)
+        self.keepsLoadLocks = keepsLoadLocks ?? true
         self.losses = LossDetector(connection, prefix: prefix)
     }
 
@@ -238,20 +230,10 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
     ///   reached or accepts no writes for now is not an error.
     public func run() async throws { try await self.connection.check() }
 
-    /// Decides before the first load whether the tier keeps its lock.
-    func decideOnLoadLocks() async {
+    /// Finds out before the first load whether its claim can be beside its entry.
+    func locateClaims() async {
         if !self.hasAllKeys.load(ordering: .relaxed), await self.client.hasAllKeys() {
             self.hasAllKeys.store(true, ordering: .relaxed)
-        }
-        guard self.locksLoads.withLock({ $0 == nil }) else { return }
-        do throws(LockError) {
-            let policy = Handshake.field(
-                "maxmemory_policy",
-                of: try await self.client.run(["INFO", "memory"]).text ?? ""
-            )
-            self.locksLoads.withLock { $0 = policy != nil && policy != "noeviction" }
-        } catch {
-            if error.isLastingRefusal { self.locksLoads.withLock { $0 = false } }
         }
     }
 
@@ -268,6 +250,16 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
     /// - Returns: A reply for each write, in order.
     /// - Throws: `CacheError`; any of the writes may have taken effect then.
     public func write(_ writes: [TierWrite], in namespace: String) async throws -> [TierWriteReply] {
+        try await self.write(writes, in: namespace, endsClaims: false).map(\.write)
+    }
+
+    package func writeEndingClaims(_ writes: [TierWrite], in namespace: String) async throws -> [ClaimedWriteReply] {
+        try await self.write(writes, in: namespace, endsClaims: true)
+    }
+
+    private func write(_ writes: [TierWrite], in namespace: String, endsClaims: Bool) async throws
+        -> [ClaimedWriteReply]
+    {
         try CacheLimits.check(writes.map(\.key), in: namespace)
         for write in writes where write.payload.count > Self.maximumPayload {
             throw CacheError(
@@ -277,19 +269,21 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
         }
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
             try await self.client.atOnce(writes) { write throws(LockError) in
-                try await self.write(one: write, in: namespace)
+                try await self.write(one: write, in: namespace, endsClaim: endsClaims && write.token != 0)
             }
         }
     }
 
-    private func write(one write: TierWrite, in namespace: String) async throws(LockError) -> TierWriteReply {
+    private func write(one write: TierWrite, in namespace: String, endsClaim: Bool) async throws(LockError)
+        -> ClaimedWriteReply
+    {
         let names = self.keys(namespace)
         let key = names.entry(write.key)
         var minimum = write.purpose == .storage ? 0 : self.losses.minimum(in: namespace)
         if case .version(let seen) = write.condition, seen > 0, write.purpose != .storage {
             // The master may have lost a removal that came after the writer's read.
             minimum = try await self.losses.minimum(in: namespace, checking: [key])
-            guard seen >= minimum else { return .refused(version: seen) }
+            guard seen >= minimum else { return ClaimedWriteReply(.refused(version: seen)) }
         }
         let condition =
             switch write.condition {
@@ -309,9 +303,9 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
         )
         let outcome = try await id.send { [minimum] guarded throws(LockError) in
             try await self.send(step) { encoder, isKnown, window in
-                CacheScripts.write.begin(&encoder, keys: write.claimant == nil ? 1 : 2, arguments: 11, isKnown: isKnown)
+                CacheScripts.write.begin(&encoder, keys: endsClaim ? 2 : 1, arguments: 11, isKnown: isKnown)
                 encoder.part(key)
-                if write.claimant != nil { encoder.part(names.claims, then: write.key) }
+                if endsClaim { encoder.part(names.claims, then: write.key) }
                 encoder.part(condition)
                 encoder.part(token)
                 encoder.part(ttl)
@@ -325,9 +319,10 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
             }
         }
         let answer = outcome.answer
-        guard let reply = outcome.reply else { throw CacheFailure.unreadable }
-        guard case .written(let version) = reply else { return reply }
-        if answer.isRepeat || answer.reply.elements?.last == .integer(1) { write.claimant?.noteWaiter(for: write.key) }
+        guard let result = outcome.reply else { throw CacheFailure.unreadable }
+        guard case .written(let version) = result else { return ClaimedWriteReply(result) }
+        let isAwaited = endsClaim && (answer.isRepeat || answer.reply.elements?.last == .integer(1))
+        let reply = ClaimedWriteReply(result, isAwaited: isAwaited)
         self.note(step, version: version, by: answer)
         guard !step.isExpendable, write.purpose != .queuedChange else { return reply }
         if answer.reply.elements?.first == .integer(0), self.connection.configuration.replicas > 0 {

@@ -4,6 +4,7 @@ import Holdfast
 import HoldfastCache
 import HoldfastCore
 import HoldfastRedisClient
+import HoldfastSupport
 
 /// The claims of loads on a server that has all keys: the read of a key takes one, and the write of its value ends it.
 ///
@@ -15,7 +16,16 @@ struct RedisClaims: ClaimStore {
         let time: UInt64
         let generations: RedisReply
         var values: [RedisReply] = []
+        /// Whether no value was so large that the entries have to be read again.
+        var hasWholeValues = true
         fileprivate var claims: [RedisReply] = []
+
+        /// Returns who has the claims of the keys that were read.
+        func replies(for keys: [String]) -> [String: ClaimReply] {
+            var replies: [String: ClaimReply] = [:]
+            for (key, claim) in zip(keys, self.claims) { replies[key] = RedisClaims.reply(claim, version: nil) }
+            return replies
+        }
     }
 
     /// The most bytes of a value that pass through a script, which copies them twice.
@@ -25,17 +35,11 @@ struct RedisClaims: ClaimStore {
 
     var endOfClaim: ClaimSignal { .messageOfHolder }
 
-    /// Reads entries, and claims the keys that have none; `nil` if a value is so large that they have to be read again.
-    func read(_ keys: [String], for claimant: Claimant) async throws(LockError) -> Reading? {
+    /// Reads entries, and claims the keys that have none.
+    func read(_ keys: [String], for claimant: Claimant) async throws(LockError) -> Reading {
         let length = min(Self.longestValue, RedisCacheTier.maximumPayload / max(1, keys.count))
-        claimant.willRequest(keys)
-        let reading = try await self.readOrClaim(keys, for: claimant, length: length, insists: false)
-        for (key, claim) in zip(keys, reading.claims) {
-            claimant.note(Self.reply(claim, version: nil), for: key)
-        }
-        for case .string(let bytes) in reading.values where bytes.count == length {
-            return nil
-        }
+        var reading = try await self.readOrClaim(keys, for: claimant, length: length, insists: false)
+        for case .string(let bytes) in reading.values where bytes.count == length { reading.hasWholeValues = false }
         return reading
     }
 
@@ -97,15 +101,34 @@ struct RedisClaims: ClaimStore {
         _ = try await self.run(arguments, for: keys, in: claimant.namespace)
     }
 
-    func end(_ keys: [String], for claimant: Claimant, with outcome: ClaimOutcome) async throws {
+    func end(_ keys: [String], for claimant: Claimant, with outcome: ClaimOutcome) async throws -> [String] {
         // The write of an entry has ended its claim.
-        guard outcome != .stored else { return }
+        guard outcome != .stored else { return [] }
         let ttl = String(ClaimOutcome.timeToLive.millisecondsRoundedUp)
         let arguments = ["end", ttl, claimant.json, outcome.dismissesWaiters ? outcome.rawValue : ""]
         let replies = try await self.run(arguments, for: keys, in: claimant.namespace)
-        for (key, reply) in zip(keys, replies) where reply == .integer(1) {
-            claimant.noteWaiter(for: key)
-        }
+        return zip(keys, replies).compactMap { key, reply in reply == .integer(1) ? key : nil }
+    }
+
+    func claimedKeys() async throws -> [ClaimedKey]? {
+        guard await self.tier.client.hasAllKeys() else { return nil }
+        var claimed: [ClaimedKey] = []
+        var cursor: String?
+        repeat {
+            let page = try await self.tier.scan(for: CacheKeys.globOfClaims(prefix: self.tier.prefix), after: cursor)
+            let found = page.keys.compactMap { CacheKeys.claim(in: $0, prefix: self.tier.prefix) }
+            for (namespace, claims) in Dictionary(grouping: found, by: \.namespace) {
+                let keys = claims.map(\.key)
+                for case (let key, let holder?) in zip(
+                    keys,
+                    try await self.holders(of: keys, in: namespace, isWaiting: false)
+                ) {
+                    claimed.append(ClaimedKey(as: Resource(loadOf: key, in: namespace), by: holder))
+                }
+            }
+            cursor = page.next
+        } while cursor != nil
+        return claimed
     }
 
     func holders(of keys: [String], in namespace: String, isWaiting: Bool) async throws -> [Holder?] {

@@ -24,6 +24,7 @@ extension HoldfastService {
     /// |---|---|
     /// | `redis://HOST`, or any other Redis URL | all processes that use the server |
     /// | `postgres://USER@HOST/DATABASE`, with the trait `Postgres` | all processes that use the database |
+    /// | `zookeeper://HOST,HOST,HOST/PATH`, with the trait `ZooKeeper` | locks: all processes that use the path; no shared caches |
     /// | `file:/DIRECTORY` | all processes of this machine that use the directory |
     /// | `memory:` | this service |
     /// | `sqlite:PATH` | locks: all processes of this machine that use the file; no shared caches |
@@ -58,12 +59,46 @@ extension HoldfastService {
         )
     }
 
+    /// Creates locks and jobs in one store, and shared caches and sessions in another one.
+    ///
+    /// ```swift
+    /// let holdfast = try HoldfastService(url: "zookeeper://z1,z2,z3/locks", cachesURL: "redis://cache")
+    /// ```
+    ///
+    /// The store of the locks also lets one process load a key for all. On ZooKeeper, loads use a short session of their
+    /// own for that.
+    ///
+    /// - Parameters:
+    ///   - url: The URL of the locks and jobs, as for ``init(url:logger:metrics:clock:configuration:)``.
+    ///   - cachesURL: The URL of shared caches, sessions and the reports for operators: Redis, PostgreSQL,
+    ///     `file:/DIRECTORY` or `memory:`. With `nil`, they are in the store of the locks.
+    ///   - logger: Gets the log of locks, jobs and caches. Without one, failures go to standard error.
+    ///   - metrics: Gets their metrics, such as `MetricsSystem.factory`.
+    ///   - configuration: Settings and further observers.
+    /// - Throws: `LockError` or `CacheError` with code `invalidArgument` when a URL or a setting is invalid.
+    public convenience init(
+        url: String,
+        cachesURL: String?,
+        logger: ServiceLogger? = nil,
+        metrics: ServiceMetrics? = nil,
+        configuration: HoldfastConfiguration = HoldfastConfiguration()
+    ) throws {
+        try self.init(
+            ServiceParts.make(url, cachesURL: cachesURL),
+            logger: logger,
+            metrics: metrics,
+            configuration: configuration
+        )
+    }
+
     /// Creates locks and caches in the store of a URL, as ``init(url:logger:metrics:clock:configuration:)`` does.
     public convenience init(url: String, configuration: HoldfastConfiguration = HoldfastConfiguration()) throws {
         try self.init(url: url, logger: nil, configuration: configuration)
     }
 
     /// Creates locks and caches in the store that the environment variable `HOLDFAST_STORE` names.
+    ///
+    /// If `HOLDFAST_CACHES_STORE` is set, shared caches, sessions and reports are in that store.
     ///
     /// - Parameters:
     ///   - defaultURL: The URL to use if the variable is not set. Without one, that is an error, so that a forgotten
@@ -72,7 +107,7 @@ extension HoldfastService {
     ///   - metrics: Gets their metrics, such as `MetricsSystem.factory`.
     ///   - configuration: Settings and further observers.
     /// - Returns: The service, which is not running yet.
-    /// - Throws: As ``init(url:configuration:)``; also when the variable is empty, or is missing and has no default.
+    /// - Throws: As ``init(url:configuration:)``; also when a variable is empty, or the first is missing and has no default.
     public static func fromEnvironment(
         default defaultURL: String? = nil,
         logger: ServiceLogger? = nil,
@@ -80,7 +115,17 @@ extension HoldfastService {
         configuration: HoldfastConfiguration = HoldfastConfiguration()
     ) throws -> HoldfastService {
         let url = try Self.url(from: getenv("HOLDFAST_STORE").map { String(cString: $0) }, default: defaultURL)
-        return try HoldfastService(url: url, logger: logger, metrics: metrics, configuration: configuration)
+        let cachesURL = getenv("HOLDFAST_CACHES_STORE").map { String(cString: $0) }
+        if let cachesURL, URLText.trimmed(cachesURL).isEmpty {
+            throw LockError(.invalidArgument, "HOLDFAST_CACHES_STORE is empty; set it to a URL, or unset it")
+        }
+        return try HoldfastService(
+            url: url,
+            cachesURL: cachesURL,
+            logger: logger,
+            metrics: metrics,
+            configuration: configuration
+        )
     }
 
     /// Creates locks and caches as ``fromEnvironment(default:logger:metrics:configuration:)`` does.
@@ -107,8 +152,9 @@ extension HoldfastService {
     #if Configuration
     /// Creates locks and caches in the store that the key `store` of a swift-configuration reader names.
     ///
-    /// With a reader that is scoped to `holdfast`, the provider of environment variables reads `HOLDFAST_STORE`. The
-    /// value counts as a secret, because a URL can contain a password.
+    /// The optional key `caches.store` names another store for shared caches, sessions and reports. With a reader that is
+    /// scoped to `holdfast`, the provider of environment variables reads `HOLDFAST_STORE` and `HOLDFAST_CACHES_STORE`. The
+    /// values count as secrets, because a URL can contain a password.
     ///
     /// - Parameters:
     ///   - config: The reader.
@@ -116,7 +162,11 @@ extension HoldfastService {
     /// - Throws: The reader's error when the key is missing; otherwise as ``init(url:configuration:)``.
     public convenience init(config: ConfigReader, configuration: HoldfastConfiguration = HoldfastConfiguration()) throws
     {
-        try self.init(url: try config.requiredString(forKey: "store", isSecret: true), configuration: configuration)
+        try self.init(
+            url: try config.requiredString(forKey: "store", isSecret: true),
+            cachesURL: config.string(forKey: "caches.store", isSecret: true),
+            configuration: configuration
+        )
     }
     #endif
 }
@@ -132,7 +182,7 @@ extension HoldfastService {
 /// However the closure ends, the caches are drained and the locks stop.
 ///
 /// - Parameters:
-///   - url: A Redis or PostgreSQL URL, `file:/DIRECTORY`, `sqlite:PATH` or `memory:`.
+///   - url: A Redis, PostgreSQL or ZooKeeper URL, `file:/DIRECTORY`, `sqlite:PATH` or `memory:`.
 ///   - logger: Gets the log of locks, jobs and caches. Without one, failures go to standard error.
 ///   - clock: The clock of leases, lifetimes and schedules; replace it in tests, with the URL `memory:`.
 ///   - configuration: Settings and further observers.
@@ -147,6 +197,33 @@ public func withHoldfast<Result>(
     _ body: (HoldfastService) async throws -> Result
 ) async throws -> Result {
     let service = try HoldfastService(url: url, logger: logger, clock: clock, configuration: configuration)
+    return try await withHoldfast(service, body)
+}
+
+/// Runs locks and jobs in one store, and shared caches in another one, during a closure.
+///
+/// ```swift
+/// try await withHoldfast(url: "zookeeper://z1,z2,z3/locks", cachesURL: "redis://cache") { holdfast in
+///     try await holdfast.locks.withLock("nightly") { _ in try await report() }
+/// }
+/// ```
+///
+/// - Parameters:
+///   - url: The URL of the locks and jobs.
+///   - cachesURL: The URL of shared caches, sessions and the reports for operators; `nil` for the same store.
+///   - logger: Gets the log of locks, jobs and caches. Without one, failures go to standard error.
+///   - configuration: Settings and further observers.
+///   - body: The work. It runs in a child task, in the caller's isolation.
+/// - Returns: The result of the work.
+/// - Throws: As ``withHoldfast(url:logger:clock:configuration:_:)``.
+public func withHoldfast<Result>(
+    url: String,
+    cachesURL: String?,
+    logger: ServiceLogger? = nil,
+    configuration: HoldfastConfiguration = HoldfastConfiguration(),
+    _ body: (HoldfastService) async throws -> Result
+) async throws -> Result {
+    let service = try HoldfastService(url: url, cachesURL: cachesURL, logger: logger, configuration: configuration)
     return try await withHoldfast(service, body)
 }
 

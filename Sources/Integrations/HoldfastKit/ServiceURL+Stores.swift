@@ -10,7 +10,7 @@ import HoldfastSQLiteLocks
 
 /// The one place where a URL becomes a store, for services and commands; nothing is sent yet.
 ///
-/// The results are `nil` for PostgreSQL and further schemes, whose libraries not every program links.
+/// The results are `nil` for PostgreSQL, ZooKeeper and further schemes, whose libraries not every program links.
 extension ServiceURL {
     /// How an operator's use of a tier differs from that of a service.
     package struct OperatorSettings: Sendable {
@@ -38,7 +38,7 @@ extension ServiceURL {
             if forLoads, server.allowsEviction { return nil }
             if forLoads { server.allowsEviction = true }
             return try RedisLockStore(configuration: server)
-        case _ where forLoads, .postgres, .other: return nil
+        case _ where forLoads, .postgres, .zookeeper, .other: return nil
         case .memory: return MemoryStore()
         case .sqlite(let path): return SQLiteLockStore(path: path)
         case .directory(let path): return SQLiteLockStore(path: Self.lockFile(in: path))
@@ -65,7 +65,7 @@ extension ServiceURL {
             let tier = try FileCacheTier(directory: path)
             let bus = try FileCacheBus(directory: path)
             return (tier, bus)
-        case .memory, .sqlite, .postgres, .other: return nil
+        case .memory, .sqlite, .postgres, .zookeeper, .other: return nil
         }
     }
 }

@@ -16,6 +16,8 @@ package enum ServiceURL: Sendable {
     case redis(url: String)
     /// A PostgreSQL database. The string is the whole URL with its credentials, and is not checked yet.
     case postgres(url: String)
+    /// A ZooKeeper ensemble. The string is the whole URL with its credentials, and is not checked yet.
+    case zookeeper(url: String)
     /// A URL with another scheme, which is in lower case.
     case other(url: String, scheme: String)
 
@@ -63,6 +65,7 @@ package enum ServiceURL: Sendable {
         case "redis", "rediss": self = .redis(url: try Self.server(text, after: rest))
         case "postgres", "postgresql", "postgres+tcp", "postgresql+tcp", "postgres+uds", "postgresql+uds":
             self = .postgres(url: text)
+        case "zookeeper", "zk", "zookeepers", "zks": self = .zookeeper(url: text)
         case "file":
             guard let path = try Self.path(String(rest.dropLast(rest.hasSuffix("/") ? 1 : 0)), scheme: scheme) else {
                 throw Problem(description: "the URL of the file cache has no directory; use file:/DIRECTORY")

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Holdfast
 public import HoldfastCache
 public import HoldfastCore
+import HoldfastPostgres
 import HoldfastPostgresCache
 
 extension HoldfastService {
@@ -28,13 +30,14 @@ extension HoldfastService {
         throws(LockError)
     {
         if self.caches.sharedTier is MemoryTier { return }
-        guard let tier = self.caches.servers.first as? PostgresCacheTier else {
+        let poolOfCaches = (self.caches.servers.first as? PostgresCacheTier)?.pool
+        guard let pool = poolOfCaches ?? (self.locks.store as? PostgresLockStore)?.pool else {
             throw LockError(
                 .invalidArgument,
                 "the store of this service is not PostgreSQL; pass a PostgresChangeFeed to follow instead of the tables"
             )
         }
-        try self.follow(PostgresChangeFeed(tier.pool, watching: tables), invalidating: caches, tags: tags)
+        try self.follow(PostgresChangeFeed(pool, watching: tables), invalidating: caches, tags: tags)
     }
 
     /// Makes a cache follow a table whose primary key is the key of the cache.

@@ -13,8 +13,9 @@ package struct ServiceParts {
     /// A Redis that evicts keys is refused for the user's locks. It is good enough for those of loads, because a lost
     /// lock only costs another load.
     let loadStore: (any LockStore)?
-    let tier: (any CacheTier)?
-    let bus: (any CacheBus)?
+    private(set) var tier: (any CacheTier)?
+    private(set) var bus: (any CacheBus)?
+    private(set) var hasSecondStore = false
     var clock: any LeaseClock = ContinuousClock()
 
     package init(store: any LockStore, loadStore: (any LockStore)? = nil, tier: (any CacheTier)?, bus: (any CacheBus)?)
@@ -29,6 +30,13 @@ package struct ServiceParts {
     package init(inMemoryOn clock: any LeaseClock) {
         self.init(store: MemoryStore(clock: clock), tier: MemoryTier(clock: clock), bus: nil)
         self.clock = clock
+    }
+
+    /// Takes the tier and the bus of another store; the lock store still guards the loads.
+    package mutating func keepCaches(in other: ServiceParts) {
+        self.tier = other.tier
+        self.bus = other.bus
+        self.hasSecondStore = true
     }
 }
 
@@ -57,6 +65,12 @@ extension HoldfastService {
             observer: configuration.cacheObserver,
             clock: parts.clock
         )
-        self.init(locks: locks, caches: caches, loadLocks: loadLocks, logsFailures: configuration.logsFailures)
+        self.init(
+            locks: locks,
+            caches: caches,
+            loadLocks: loadLocks,
+            hasSecondStore: parts.hasSecondStore,
+            logsFailures: configuration.logsFailures
+        )
     }
 }

@@ -36,7 +36,8 @@ package enum StatusView {
             process?.host ?? "-",
             process.map { String($0.pid) } ?? "-",
             holder.heldFor.map(DurationText.short) ?? "-",
-            holder.remaining.map(DurationText.short) ?? "no end",
+            // Not every tier tells the rest of a claim's lease.
+            holder.remaining.map(DurationText.short) ?? (status.resource.cachePath == nil ? "no end" : "-"),
             holder.fencingToken?.description ?? "-",
             String(status.waiterCount),
             [holder.owner?.label, holder.note].compactMap(\.self).joined(separator: "; "),

@@ -9,6 +9,8 @@ package struct WhyView: Sendable {
     private let statuses: [Resource: ResourceStatus]
     private let deadlocks: [Deadlock]
     private let hasEnded: @Sendable (ProcessIdentity) -> Bool
+    /// Whether the resource stands for a claim in a tier, which cannot be revoked.
+    private var isClaim = false
 
     /// The open transaction that has locked a row of the resource, if the store was asked.
     package var blockingTransaction: String?
@@ -28,6 +30,12 @@ package struct WhyView: Sendable {
         self.name = name
         self.statuses = Dictionary(statuses.map { ($0.resource, $0) }) { $1 }
         self.deadlocks = WaitForGraph(statuses).deadlocks
+    }
+
+    /// Explains the claim of a load.
+    package init(claim: ResourceStatus) {
+        self.init(claim.resource, statuses: [claim])
+        self.isClaim = true
     }
 
     /// Whether nobody holds the resource or waits for it.
@@ -130,6 +138,9 @@ package struct WhyView: Sendable {
         let roots = steps.filter { $0.waits.isEmpty && !$0.isRepeated }
         return roots.map { root in
             let end = root.holder.remaining.map { "; its lease ends in \(DurationText.short($0)) unless renewed" } ?? ""
+            if self.isClaim {
+                return "That process loads this key for all\(end). If it dies or times out, another one takes over."
+            }
             let revoke = "holdfast revoke \(ShellText.quoted(root.resource.name))"
             guard let owner = root.holder.owner else {
                 if root.holder.remaining == nil, root.holder.note == nil {

@@ -95,15 +95,16 @@ struct ServeCommand: AsyncParsableCommand {
         let interval = try self.interval ?? settings.value(of: "interval", DurationText.parse) ?? .seconds(1)
         let storage = try self.storage(settings)
         let store = try storage.open()
-        let (name, shown) = (store.capabilities.name, try storage.name())
+        let name = store.capabilities.name
         let metrics = PrometheusMetrics()
         let locks = try LockService(store: store, observer: MetricsObserver(store: name, factory: metrics))
         let caches = try ServedCacheOptions.open(settings, beside: storage, locks: locks)
+        let shown = try storage.names()
         // On a Redis that evicts, the page and the metrics work, and the routes of locks answer with its refusal.
         let evicting = caches == nil ? nil : try await storage.openIfEvicting()
         let watched = try evicting.map { try LockService(store: $0) } ?? locks
         if evicting != nil {
-            Output.note("\(shown) may evict keys, so its caches are served, and no locks are granted")
+            Output.note("\(try storage.name()) may evict keys, so its caches are served, and no locks are granted")
         }
         let current = CurrentAlerts()
         let hasTokens = settings["access"] != nil
@@ -167,6 +168,7 @@ struct ServeCommand: AsyncParsableCommand {
         var options = self.protection.values.merging(self.tls.values) { first, _ in first }
         options.merge(self.caches.values) { first, _ in first }
         options["listen"] = self.listen
+        options["caches.store"] = self.storage.cachesStore
         let settings = try ServeSettings(
             file: self.config,
             environment: ProcessInfo.processInfo.environment,
@@ -186,9 +188,10 @@ struct ServeCommand: AsyncParsableCommand {
         return address
     }
 
-    /// The options of the store, with the setting `store` unless an option or `HOLDFAST_STORE` replaces it.
+    /// The options of the stores, with the setting `store` unless an option or `HOLDFAST_STORE` replaces it.
     private func storage(_ settings: ServeSettings) throws -> StoreOptions {
         var storage = self.storage
+        storage.cachesStore = try settings["caches.store"] ?? self.storage.secondURLText()
         guard storage.store == nil, storage.storeFile == nil, let url = settings["store"] else { return storage }
         // This variable is meant for all commands, and may be set for another reason.
         if let other = Environment.process["HOLDFAST_STORE"], URLText.trimmed(other) != URLText.trimmed(url) {

@@ -9,16 +9,8 @@ import HoldfastConsole
 import HoldfastOperators
 import HoldfastSupport
 
-/// Where the shared caches are that the server shows.
+/// The shared caches that the server shows.
 struct ServedCacheOptions: ParsableArguments {
-    @Option(
-        name: .long,
-        help: ArgumentHelp(
-            "The store of shared caches, or `none` (default: the store of the locks, if it can keep caches). If the URL contains a password, use $HOLDFAST_SERVE_CACHES_STORE.",
-            valueName: "url"
-        )
-    )
-    var cachesStore: String?
     @Option(
         name: .long,
         help: ArgumentHelp(
@@ -29,35 +21,34 @@ struct ServedCacheOptions: ParsableArguments {
     var cachesBus: String?
 
     /// The options by the keys of their settings.
-    var values: [String: String?] { ["caches.store": self.cachesStore, "caches.bus": self.cachesBus] }
+    var values: [String: String?] { ["caches.bus": self.cachesBus] }
 
     /// Opens the caches, with connections of their own.
     ///
     /// - Parameters:
     ///   - settings: The settings.
-    ///   - storage: The store of the locks.
+    ///   - storage: The stores, with the setting `caches.store`.
     ///   - locks: The lock service, which knows who loads a key.
     /// - Returns: The caches, or `nil` if there are none. Nothing is sent yet.
     /// - Throws: ``CommandFailure`` if a setting cannot be used or has no effect.
     static func open(_ settings: ServeSettings, beside storage: StoreOptions, locks: LockService) throws
         -> TierOperator?
     {
-        let (url, bus) = (settings["caches.store"], settings["caches.bus"])
+        let bus = settings["caches.bus"]
         let origins = ["caches.store", "caches.bus"].filter { settings[$0] != nil }.map(settings.origin)
-        var storage = storage
-        if let url { (storage.store, storage.storeFile) = (url, nil) }
         do {
-            if url != "none", let caches = try storage.cacheOperator(bus: bus, locks: locks) { return caches }
+            if let caches = try storage.cacheOperator(bus: bus, locks: locks) { return caches }
         } catch {
             let reason = (error as? CommandFailure)?.message ?? (error as? CacheError)?.message ?? "\(error)"
             guard origins.isEmpty else {
                 throw CommandFailure(setting: "\(origins.joined(separator: " or ")): \(reason)")
             }
+            guard try storage.secondURLText() == nil else { throw error }
             // Nobody has asked for caches, so they must not keep the server from serving locks.
             Output.note("caches are not served: \(TerminalText.escaped(reason))")
             return nil
         }
-        guard bus == nil, url == nil || url == "none" else {
+        guard bus == nil else {
             throw CommandFailure(
                 setting: "\(origins[origins.count - 1]) has no effect without a store that keeps caches; "
                     + "set caches.store to \(StoreKind.with(.caches).names)"

@@ -40,7 +40,9 @@ package struct DoctorCommand<Storage: StoreSource>: StoreCommand {
     package func run() async throws {
         let name = try self.storage.name()
         let doctor = Doctor(waitsForProcesses: self.health)
-        let found = try await WaitNotice(store: name).awaitingStore { try await self.storage.examine(by: doctor) }
+        let found = try await WaitNotice(store: self.storage.names()).awaitingStore {
+            try await self.storage.examine(by: doctor)
+        }
         let versions = [("holdfast", Release.version)] + Storage.libraries.map { ($0.name, $0.version) }
         let findings =
             [Finding(name: "store", value: name)] + found.findings + versions.map { Finding(name: $0, value: $1) }

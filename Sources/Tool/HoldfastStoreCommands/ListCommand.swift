@@ -2,6 +2,7 @@
 
 package import ArgumentParser
 package import Holdfast
+import HoldfastCache
 package import HoldfastCore
 import HoldfastSupport
 import HoldfastTerminal
@@ -18,6 +19,8 @@ package struct ListCommand<Storage: StoreSource>: StoreCommand {
                 Examples:
                   holdfast ls
                   holdfast ls 'invoices/*' --format json | jq -r '.[].resource'
+
+                A process that loads a key of a shared cache holds cache/NAME/KEY.
                 """
         )
     }
@@ -34,9 +37,13 @@ package struct ListCommand<Storage: StoreSource>: StoreCommand {
     /// Lists the locks.
     package func run() async throws {
         let pattern = ResourcePattern(shown: self.pattern)
-        let statuses = try await self.storage.withExistingStore { service, _ in
-            try await service.found(pattern)
-        }.sorted { $0.resource < $1.resource }
+        var statuses = try await self.storage.withExistingStore { service, _ in try await service.found(pattern) }
+        if pattern.mayMatchLoads {
+            statuses += try await self.storage.claims { try await $0.allClaims() }.filter {
+                pattern.matches($0.resource)
+            }
+        }
+        statuses.sort { $0.resource < $1.resource }
         switch self.output.format {
         case .table:
             if statuses.isEmpty { return Output.note("no locks are held in \(try self.storage.name())") }

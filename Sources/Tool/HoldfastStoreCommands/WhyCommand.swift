@@ -2,6 +2,7 @@
 
 package import ArgumentParser
 import Holdfast
+import HoldfastCache
 import HoldfastCore
 import HoldfastSupport
 import HoldfastTerminal
@@ -37,7 +38,7 @@ package struct WhyCommand<Storage: StoreSource>: StoreCommand {
     /// Prints the explanation.
     package func run() async throws {
         let resource = try Resource(shown: self.name)
-        let view = try await self.storage.withExistingStore { _, store in
+        var view = try await self.storage.withExistingStore { _, store in
             let status = try await store.status(of: resource)
             var statuses: [ResourceStatus] = []
             if store.capabilities.showsWaits {
@@ -48,6 +49,10 @@ package struct WhyCommand<Storage: StoreSource>: StoreCommand {
             var view = WhyView(resource, statuses: statuses + [status])
             view.blockingTransaction = try await (store as? any TransactionalStore)?.blockingTransaction(of: resource)
             return view
+        }
+        if view.isFree, resource.cachePath != nil {
+            let claims = try await self.storage.claims { try await $0.claim(inPlaceOf: resource).map { [$0] } ?? [] }
+            if let claim = claims.first { view = WhyView(claim: claim) }
         }
         if self.output.format == .table {
             if view.isFree { try Output.noteOnTerminal("looked in \(self.storage.name())") }

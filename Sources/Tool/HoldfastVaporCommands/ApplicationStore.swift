@@ -38,6 +38,8 @@ struct ApplicationStore: StoreSource {
         }
     }
 
+    func sharedTier() -> (any CacheTier)? { self.cacheOperator()?.tier }
+
     func examine(by doctor: Doctor) async throws -> Doctor.Examination {
         try await doctor.checkLocks(in: self.store(), caches: self.cacheOperator())
     }

@@ -170,7 +170,7 @@ extension StoreKind {
     /// Starts the servers as they run in production: with ZooKeeper's usual timing, and no migration to come.
     fileprivate func deployForProgress(in directory: String) async throws -> any Deployment {
         switch self {
-        case .zookeeper: try await ZooKeeperDeployment(hasUsualTiming: true)
+        case .zookeeper: try await ZooKeeperDeployment(timing: .usual)
         case .postgres, .pgbouncer: try await PostgresDeployment(isPooled: self == .pgbouncer, settings: [])
         default: try await self.deploy(in: directory)
         }

@@ -134,12 +134,15 @@ struct RedisDeployment: RedisServers {
 struct MajorityDeployment: RedisServers {
     /// The restart guard, which is at least the longest lease.
     private let restartGuard: Duration
+    /// The server of the second URL, which gets no faults.
+    private let caches: RedisServer
 
     let title = "Redis majority of 3"
     let servers: [RedisServer]
 
     init(restartGuard: Duration) async throws {
         self.restartGuard = restartGuard
+        self.caches = try await RedisServer()
         var servers: [RedisServer] = []
         for _ in 0..<3 { servers.append(try await RedisServer(arguments: RedisServer.durable)) }
         self.servers = servers
@@ -185,6 +188,8 @@ struct MajorityDeployment: RedisServers {
     func url(through ports: [UInt16]) -> String? {
         "redis://\(self.hosts(ports))?guard=\(self.restartGuard.components.seconds)s"
     }
+
+    func tier(through ports: [UInt16]) -> String? { self.caches.url }
 
     func settle() async throws -> Set<UInt16> {
         try await self.require("all servers have a vote") {

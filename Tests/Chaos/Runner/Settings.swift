@@ -35,7 +35,7 @@ struct Settings: Sendable {
     private(set) var isShort = false
 
     init(_ arguments: [String], of goal: Goal) throws {
-        let allStores = goal == .chaos ? StoreKind.withFaults : [.postgres, .redis, .majority]
+        let allStores = goal == .chaos ? StoreKind.withFaults : [.postgres, .redis, .majority, .zookeeper]
         var namesStores = false
         self.goal = goal
         self.duration = goal == .chaos ? 100 : 240
@@ -72,7 +72,11 @@ struct Settings: Sendable {
         if goal == .chaos { try self.chooseWork() }
         if goal == .soak { try self.chooseDays() }
         if goal == .soak, !namesStores, self.page == nil {
-            self.stores = self.previous == nil ? [allStores[Int(self.seed % 3)]] : [.postgres, .redis]
+            self.stores =
+                self.previous == nil ? [allStores[Int(self.seed % UInt64(allStores.count))]] : [.postgres, .redis]
+        }
+        guard self.previous == nil || !self.stores.contains(.zookeeper) || self.page != nil else {
+            throw Failure("FROM does not run on ZooKeeper, whose URL a service of 0.5 refuses")
         }
         let isWhole = self.stores == allStores && self.workloads == Workload.allCases && self.days == Soak.Days.allCases
         guard self.page == nil || isWhole else {

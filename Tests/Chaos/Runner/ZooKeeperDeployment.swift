@@ -7,43 +7,66 @@ import HoldfastTesting
 extension ZooKeeperServer: Server {
     func startAgain() async throws { try self.launchAgain() }
 
-    fileprivate var nodeCount: Int {
+    var nodeCount: Int {
         get throws { try self.command("srvr").firstMatch(of: /Node count: (\d+)/).flatMap { Int($0.1) } ?? .max }
     }
 
-    /// Gives a stopped server the timing of ZooKeeper's sample configuration, and the default limits of sessions.
-    fileprivate func configureUsualTiming() throws {
+    /// The number of requests that the server has received since its start.
+    var requestCount: Int {
+        get throws { try self.command("srvr").firstMatch(of: /Received: (\d+)/).flatMap { Int($0.1) } ?? 0 }
+    }
+
+    /// Gives a stopped server a tick, and otherwise the timing of ZooKeeper's sample configuration.
+    fileprivate func configureTick(milliseconds: Int) throws {
         let path = "\(self.directory)/zoo.cfg"
         let others = try String(contentsOfFile: path, encoding: .utf8).split(separator: "\n").filter {
             $0.prefixMatch(of: /tickTime|initLimit|syncLimit|m(in|ax)SessionTimeout/) == nil
         }
-        let lines = others + ["tickTime=2000", "initLimit=10", "syncLimit=5", ""]
+        let lines = others + ["tickTime=\(milliseconds)", "initLimit=10", "syncLimit=5", ""]
         try lines.joined(separator: "\n").write(toFile: path, atomically: false, encoding: .utf8)
     }
 }
 
-/// An ensemble of three servers.
+/// An ensemble of three servers, and a Redis for the caches that gets no faults.
 struct ZooKeeperDeployment: Deployment {
+    /// The ticks of the servers, and the sessions of their clients.
+    enum Timing {
+        /// Both are very short, and a server without a majority is read-only.
+        case short
+        /// A session ends within the lease of the soak, and outlasts a silent leader.
+        case ofSoak
+        /// That of the sample configuration, and a URL without settings.
+        case usual
+
+        fileprivate var settings: String {
+            switch self {
+            case .short: "?session=3s&tick=200ms"
+            case .ofSoak: "?session=9500ms&tick=500ms"
+            case .usual: ""
+            }
+        }
+    }
+
     let title = "ZooKeeper ensemble of 3"
     let ensemble: ZooKeeperEnsemble
-    private let hasUsualTiming: Bool
+    private let caches: RedisServer
+    private let timing: Timing
     private let nodesAtStart: Int
 
-    /// Starts the servers.
-    ///
-    /// With the usual timing, the URL has no settings. Otherwise ticks and sessions are short, and a server without a
-    /// majority is read-only.
-    init(hasUsualTiming: Bool = false) async throws {
-        self.hasUsualTiming = hasUsualTiming
+    init(timing: Timing = .short) async throws {
+        self.timing = timing
+        self.caches = try await RedisServer()
         // By default, servers remove empty containers once a minute, and keep those that never had a child.
         let options = ["checkIntervalMs=1000", "maxNeverUsedIntervalMs=2000"].map { "-Dznode.container.\($0)" }
         setenv("JAVA_TOOL_OPTIONS", options.joined(separator: " "), 1)
-        self.ensemble = try await ZooKeeperEnsemble(.plain, readsAlone: !hasUsualTiming)
+        self.ensemble = try await ZooKeeperEnsemble(.plain, readsAlone: timing == .short)
         try await self.ensemble.servers[0].execute("create /locks")
         self.nodesAtStart = try self.ensemble.servers[0].nodeCount
-        guard hasUsualTiming else { return }
+        guard timing != .short else { return }
         let servers = self.ensemble.servers
-        try await servers.down { for server in servers { try server.configureUsualTiming() } }
+        try await servers.down {
+            for server in servers { try server.configureTick(milliseconds: timing == .usual ? 2000 : 500) }
+        }
     }
 
     var ports: [UInt16] { self.ensemble.servers.map(\.port) }
@@ -75,8 +98,10 @@ struct ZooKeeperDeployment: Deployment {
     }
 
     func url(through ports: [UInt16]) -> String? {
-        "zookeeper://\(self.hosts(ports))/locks" + (self.hasUsualTiming ? "" : "?session=3s&tick=200ms")
+        "zookeeper://\(self.hosts(ports))/locks" + self.timing.settings
     }
+
+    func tier(through ports: [UInt16]) -> String? { self.caches.url }
 
     func settle() async throws -> Set<UInt16> {
         try await self.require("a leader has two followers") {

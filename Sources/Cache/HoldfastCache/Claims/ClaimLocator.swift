@@ -3,6 +3,7 @@
 import Holdfast
 package import HoldfastCore
 import HoldfastSupport
+import Synchronization
 
 /// Knows where the loads of a service claim their keys; the first line that applies decides.
 ///
@@ -20,13 +21,13 @@ package final class ClaimLocator: Sendable {
     }
 
     /// The lock service, if loads may use it.
-    private let locks: GuardedLocks?
+    let locks: GuardedLocks?
     private let replacesLocks: Bool
     /// `nil` if the keys of the tier belong to another program.
     let records: ClaimRecords?
     let owner: Claimant.Owner
     private let tier: any CacheTier
-    private let entries: (any ClaimingTier)?
+    let entries: (any ClaimingTier)?
 
     init(tier: any CacheTier, locks: GuardedLocks?, process: ProcessIdentity, clock: CacheClock) {
         let servers = tier.traits.servers
@@ -66,5 +67,58 @@ package final class ClaimLocator: Sendable {
         holders += try await self.entries?.visibleClaims?.holders(of: [key], in: namespace, isWaiting: false) ?? []
         let status = ResourceStatus(resource: resource, holders: holders.compactMap(\.self), waiters: [])
         return status.holders.isEmpty && self.location == nil ? nil : status
+    }
+
+    /// Returns who has claimed the key of a lock in the tier; `nil` if nobody has, or if it is not the lock of a load.
+    package func claim(inPlaceOf resource: Resource) async throws -> ResourceStatus? {
+        guard resource.name.hasPrefix(Resource.loadPrefix), let path = resource.cachePath else { return nil }
+        // Both the name of a cache and a key can contain slashes.
+        for split in path.indices.dropFirst() {
+            let namespace = path[..<split].joined(separator: "/")
+            guard (try? CacheService.check(namespace)) != nil else { break }
+            let status = try await self.status(of: path[split...].joined(separator: "/"), in: namespace)
+            if let status, !status.holders.isEmpty { return status }
+        }
+        return nil
+    }
+
+    /// Returns all claims in the tier as the locks that they stand for; it reads through all keys of the server.
+    package func allClaims() async throws -> [ResourceStatus] {
+        let claimed: [ClaimedKey]
+        if let beside = try await self.entries?.visibleClaims?.claimedKeys() {
+            claimed = beside
+        } else {
+            claimed = try await self.records?.claimedKeys() ?? []
+        }
+        return claimed.map { ResourceStatus(resource: $0.resource, holders: [$0.holder], waiters: []) }
+    }
+}
+
+extension CacheService {
+    /// Returns where the loads of a cache claim their keys.
+    ///
+    /// In ZooKeeper, the lock of a dead loader would stay for the whole session. So loads get a session of their own there.
+    func claims(forLease lease: Duration) -> ClaimLocator? {
+        self.claimsByLease.withLock { locators in
+            if locators[lease] == nil { locators[lease] = self.startShortSession(forLease: lease) ?? self.claims }
+            return locators[lease]
+        }
+    }
+
+    private func startShortSession(forLease lease: Duration) -> ClaimLocator? {
+        // The settings of the store were checked when it was created.
+        guard let tier = self.sharedTier, let usual = self.claims,
+            let short = try? usual.locks?.withShortSession(forLease: lease)
+        else { return nil }
+        // A refusal of the store ends the user's lock service, and is only waited out here.
+        self.tasks.add { try? await short.locks.runUntilStopped { _ in false } }
+        self.tasks.add { await short.watch() }
+        return ClaimLocator(tier: tier, locks: short, process: usual.owner.id.process, clock: self.clock)
+    }
+
+    /// The breaker of a lock service that is not closed, or else any; `nil` without a lock service.
+    var worstLocks: GuardedLocks? {
+        let ofLoads = self.claimsByLease.withLock { $0.values.compactMap(\.locks) }
+        return ofLoads.first { $0.circuit != .closed } ?? self.writeLocks
     }
 }

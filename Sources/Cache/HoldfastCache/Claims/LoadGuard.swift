@@ -43,7 +43,7 @@ final class LoadGuard: Sendable {
     /// Creates the guard of an operation; `nil` if each process loads for itself.
     static func make(for cache: any ErasedCache, options: CacheOptions, budget: TimeoutBudget) -> LoadGuard? {
         guard let tierClient = cache.tierClient, options.coordination == .distributed,
-            let locator = cache.service.claims
+            let locator = cache.service.claims(forLease: tierClient.loadLease)
         else { return nil }
         let context = ClaimContext(
             service: cache.service,
@@ -73,7 +73,7 @@ final class LoadGuard: Sendable {
     }
 
     /// For whom reads of the tier take claims, and writes end them.
-    var claimant: Claimant? { self.claims?.claimantOfReads }
+    private var claimant: Claimant? { self.claims?.claimantOfReads }
 
     /// The purpose of the read before ``claim(_:)``, which lets the tier save a round trip.
     var readPurpose: TierReadPurpose {
@@ -129,6 +129,35 @@ final class LoadGuard: Sendable {
     func stopWaiting() async { await self.claims?.stopWaiting() }
 
     // MARK: - Ending
+
+    /// Writes loaded values, which ends their claims if those are beside the entries.
+    func write(_ writes: [TierWrite], to tier: any CacheTier) async throws -> [TierWriteReply] {
+        guard let claimant = self.claimant, let entries = self.context.locator.entries else {
+            return try await self.write(writes, overOtherTokensIn: tier)
+        }
+        let replies = try await entries.writeEndingClaims(writes, in: self.context.namespace)
+        for (write, reply) in zip(writes, replies) where reply.isAwaited { claimant.noteWaiter(for: write.key) }
+        return replies.map(\.write)
+    }
+
+    /// Writes values, and again without a token where the very entry that the load has read has a higher one.
+    ///
+    /// That token is from another kind of claim: ZooKeeper's are small counters, and most others are times. It would keep
+    /// each load from replacing the entry.
+    private func write(_ writes: [TierWrite], overOtherTokensIn tier: any CacheTier) async throws -> [TierWriteReply] {
+        var replies = try await tier.write(writes, in: self.context.namespace)
+        let outranked = zip(writes.indices, replies).compactMap { index, reply -> Int? in
+            guard case .refused(let version) = reply, version > 0, writes[index].token > 0 else { return nil }
+            return writes[index].condition == .version(version) ? index : nil
+        }
+        guard !outranked.isEmpty else { return replies }
+        var repeats = outranked.map { writes[$0] }
+        for index in repeats.indices { repeats[index].token = 0 }
+        for (index, reply) in zip(outranked, try await tier.write(repeats, in: self.context.namespace)) {
+            replies[index] = reply
+        }
+        return replies
+    }
 
     /// Ends the claim on a key, if there is one; ``release()`` tells the other processes.
     ///

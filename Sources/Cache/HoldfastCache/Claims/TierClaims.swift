@@ -167,8 +167,8 @@ final class TierClaims: Claims {
         for key in keys { self.claimant.note(nil, for: key) }
         self.scheduleRenewal()
         @Sendable func end() async throws {
-            try await self.store.end(keys, for: self.claimant, with: outcome)
-            for key in self.claimant.takeAwaitedKeys() { self.context.wakeOtherProcesses(waitingFor: key) }
+            let awaited = try await self.store.end(keys, for: self.claimant, with: outcome)
+            for key in awaited + self.claimant.takeAwaitedKeys() { self.context.wakeOtherProcesses(waitingFor: key) }
             // Another operation of this process may wait.
             for key in keys { self.context.tierClient.watches.notify(key, version: 0, isChange: false) }
         }

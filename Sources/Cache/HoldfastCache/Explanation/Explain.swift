@@ -220,7 +220,9 @@ extension Cache {
     }
 
     private func lock(of key: String) async -> CacheExplanation.Lock? {
-        guard let claims = self.service.claims, claims.location != nil else { return nil }
+        guard let lease = self.tierClient?.loadLease, let claims = self.service.claims(forLease: lease),
+            claims.location != nil
+        else { return nil }
         let resource = Resource(loadOf: key, in: self.name)
         do {
             guard let status = try await claims.status(of: key, in: self.name) else { return nil }

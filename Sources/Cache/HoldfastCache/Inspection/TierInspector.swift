@@ -139,7 +139,8 @@ package struct TierInspector: Sendable {
 
     /// The lock under which services load a key; `nil` if they may keep it in a lock service.
     package func lockInTier(of key: String) async throws -> ResourceStatus? {
-        try await ClaimLocator(tier: self.tier).status(of: key, in: self.namespace)
+        let status = try await ClaimLocator(tier: self.tier).status(of: key, in: self.namespace)
+        return status?.isFree == true && self.tier.traits.servers.contains(where: \.isLockStore) ? nil : status
     }
 
     private func inspectOnce(_ keys: [String]) async throws -> [Inspection] {
@@ -152,5 +153,15 @@ package struct TierInspector: Sendable {
             let size = entry.payload?.count ?? 0
             return Inspection(key: key, version: entry.version, age: entry.age, size: size, content: verdict)
         }
+    }
+}
+
+extension CacheTier {
+    /// Reads from the server, and writes or installs nothing.
+    ///
+    /// - Throws: ``CacheError`` if the server is down or refuses this user.
+    package func checkAccess() async throws {
+        guard try await self.traits.servers.first?.counter?.exists() ?? true else { return }
+        _ = try await self.read([], in: ClaimRecords.namespace, for: .inspection)
     }
 }

@@ -518,8 +518,9 @@ final class LoadOperation: Sendable {
         for batch in writes.batches {
             do {
                 let writes = batch.map(\.write)
-                let replies = try await tierClient.ask(.write, about: writes.map(\.key), by: self.budget) {
-                    try await $0.write(writes, in: tierClient.namespace)
+                let replies = try await tierClient.ask(.write, about: writes.map(\.key), by: self.budget) { tier in
+                    if let loadGuard = self.loadGuard { return try await loadGuard.write(writes, to: tier) }
+                    return try await tier.write(writes, in: tierClient.namespace)
                 }
                 for (one, reply) in zip(batch, replies) { results[one.index].note(reply, toWriteOf: one.write.key) }
             } catch {
@@ -766,10 +767,9 @@ final class LoadOperation: Sendable {
                 if: .version(keyState.version)
             )
         {
-            write.token = item.grant?.token.rawValue ?? 0
-            if item.grant != nil {
+            if let grant = item.grant {
+                write.token = grant.token.rawValue
                 write.timeToLive = max(write.timeToLive, Self.handOverTime)
-                write.claimant = self.loadGuard?.claimant
             }
             // A first load replaces nothing in other processes, and those that wait learn of it by the claim.
             if case .nothing = lookup { result.isAnnounced = item.hadValue || self.level == .source }

@@ -2,17 +2,26 @@
 
 import Holdfast
 import HoldfastCore
+import Synchronization
 
 /// A lock service behind a circuit breaker.
 ///
 /// While it is down, loads fail at once instead of waiting for a timeout.
 final class GuardedLocks: Sendable {
+    /// What has opened the breaker last.
+    private final class Outage: Sendable {
+        let error = Mutex<(any Error)?>(nil)
+        let begin = Wakeup()
+    }
+
     /// How long a load waits for a response.
     ///
     /// Does not limit the wait for a lock that another owner has.
     let limit: Duration
     let locks: LockService
+    private let host: GuardedService.Host
     private let gate: GuardedService
+    private let outage = Outage()
 
     /// Creates the breaker of a lock service.
     ///
@@ -24,6 +33,7 @@ final class GuardedLocks: Sendable {
     init(_ locks: LockService, host: GuardedService.Host, limit: Duration) {
         self.locks = locks
         self.limit = limit
+        self.host = host
         self.gate = GuardedService(
             host,
             isOutage: Self.isOutage,
@@ -32,12 +42,36 @@ final class GuardedLocks: Sendable {
                     .storeUnavailable,
                     "the lock store is not used for a moment, because it or the shared tier did not respond"
                 )
+            },
+            onOutage: { [outage] error in
+                outage.error.withLock { $0 = error }
+                outage.begin.wake(.signal)
             }
         )
     }
 
+    /// Returns the breaker of ``LockService/withShortSession(forLease:)``, whose service the caller has to run.
+    func withShortSession(forLease lease: Duration) throws -> GuardedLocks? {
+        try self.locks.withShortSession(forLease: lease).map { GuardedLocks($0, host: self.host, limit: self.limit) }
+    }
+
     /// The state of the circuit breaker.
     var circuit: CircuitState { self.gate.circuit }
+
+    /// Why loads get no locks; `nil` while the breaker is closed.
+    var error: (any Error)? { self.circuit == .closed ? nil : self.outage.error.withLock { $0 } }
+
+    /// Tries the store while the breaker is open, so that the first loads after an outage get their locks.
+    func watch() async {
+        while await !self.outage.begin.wait().contains(.cancelled) {
+            while (try? await self.host.clock.sleep(for: GuardedTier.probeInterval)) != nil, self.circuit != .closed {
+                _ = try? await self.gate.callDirectly(by: nil) {
+                    try await self.locks.status(of: LockService.probeResource)
+                }
+            }
+            self.outage.error.withLock { if self.circuit == .closed { $0 = nil } }
+        }
+    }
 
     /// Measures the steps of the locks.
     var profiler: TimeProfiler { self.locks.profiler }

@@ -19,7 +19,7 @@ final class GuardedTier: Sendable {
     /// How long an error counts that does not open the breaker.
     private static let errorTTL: Duration = .seconds(10)
     /// How often a tier that is down is tried without a caller.
-    private static let probeInterval: Duration = .seconds(1)
+    static let probeInterval: Duration = .seconds(1)
 
     /// The tier.
     let tier: any CacheTier

@@ -200,8 +200,11 @@ final class TierClient: Sendable {
     {
         var generation: UInt64?
         defer { self.missed.noteRead(of: generation) }
-        let reading = try await self.ask(.read, about: names, by: budget) {
-            try await $0.read(names, in: self.namespace, for: purpose)
+        let reading = try await self.ask(.read, about: names, by: budget) { tier in
+            purpose.claimant?.willRequest(names)
+            let reading = try await tier.read(names, in: self.namespace, for: purpose)
+            for key in names { purpose.claimant?.note(reading.claims[key], for: key) }
+            return reading
         }
         generation = reading.marks.current
         return reading

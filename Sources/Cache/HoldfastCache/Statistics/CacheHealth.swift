@@ -12,6 +12,8 @@ public struct CachePart: Sendable, Hashable, CustomStringConvertible {
 
     /// The shared tier, or one of its servers: it does not respond, or has refused a call in the last 10 s.
     public static let tier = CachePart(description: "tier", symptom: "calls of the shared tier fail")
+    /// The lock store: it does not respond, so several processes can load one key.
+    public static let locks = CachePart(description: "locks", symptom: "values are loaded without locks")
     /// The bus: messages do not arrive, or cannot be sent.
     public static let bus = CachePart(
         description: "bus",
@@ -32,7 +34,7 @@ public struct CachePart: Sendable, Hashable, CustomStringConvertible {
     public static let feed = CachePart(description: "feed", symptom: "a change feed fails, so entries can be outdated")
 
     /// All parts.
-    public static let all: [CachePart] = [.tier, .bus, .invalidation, .journal, .writer, .reports, .feed]
+    public static let all: [CachePart] = [.tier, .bus, .invalidation, .journal, .writer, .reports, .feed, .locks]
 }
 
 /// The event that a part of a cache service has stopped working, or works again.
@@ -49,6 +51,7 @@ extension CacheService {
         var failures: [CachePart: any Error] = [:]
         for cache in self.caches { failures.merge(cache.failures) { first, _ in first } }
         failures[.tier] = self.tier?.error
+        failures[.locks] = self.worstLocks?.error
         failures[.bus] = self.bus?.error
         failures[.feed] = self.state.withLock { $0.feeds }.values.compactMap(\.failure).first
         failures[.reports] = self.responder?.error

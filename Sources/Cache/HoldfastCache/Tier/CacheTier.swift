@@ -153,8 +153,10 @@ extension CacheTier {
     /// The longest timeout of the wrapped tiers; unknown without any, or if one is unknown.
     public var timeout: Duration? { self.wrapped.longestTimeout }
 
-    /// That of the only wrapped tier; otherwise each process loads a key, unless there is a lock service.
-    public var keepsLoadLocks: Bool { self.wrapped.count == 1 && self.wrapped[0].keepsLoadLocks }
+    /// Whether all wrapped tiers do; `false` without any, and for a ``FallbackTier``.
+    public var keepsLoadLocks: Bool {
+        !self.wrapped.isEmpty && !self.traits.hasFallback && self.wrapped.allSatisfy(\.keepsLoadLocks)
+    }
 
     /// The largest uncertainty of the wrapped tiers; zero without any.
     public var timeUncertainty: Duration { self.wrapped.timeUncertainty }
@@ -256,6 +258,8 @@ public struct TierReading: Sendable {
     var isOfSecondary = false
     /// Returns the generation of a tag, if the tier has read it together with the entries.
     package var generationOfTag: (@Sendable (String) -> UInt64?)?
+    /// Who has the claims of the keys that a read for a ``TierReadPurpose/claimant`` has not found.
+    package var claims: [String: ClaimReply] = [:]
 
     /// Creates a result.
     public init(entries: [TierEntry], marks: TierMarks) {
@@ -312,8 +316,6 @@ public struct TierWrite: Sendable, Hashable {
     public var tombstoneTTL = Duration.zero
     /// Why the entry is written.
     package var purpose = Purpose.storage
-    /// Whose claim in a ``ClaimingTier`` the write ends.
-    package internal(set) var claimant: Claimant?
 
     /// Creates a write.
     public init(key: String, payload: [UInt8], timeToLive: Duration, condition: Condition = .always, token: UInt64 = 0)

@@ -64,7 +64,7 @@ package struct ClaimRecords: ClaimStore {
         _ = try await self.send(own.map { try self.holding($0, for: claimant) })
     }
 
-    package func end(_ keys: [String], for claimant: Claimant, with outcome: ClaimOutcome) async throws {
+    package func end(_ keys: [String], for claimant: Claimant, with outcome: ClaimOutcome) async throws -> [String] {
         var open = keys
         for attempt in 0..<Self.attempts where !open.isEmpty {
             let own = try await self.read(open, in: claimant.namespace).filter { $0.record?.id == claimant.id }
@@ -72,6 +72,23 @@ package struct ClaimRecords: ClaimStore {
             let replies = try await self.send(own.map { self.emptying($0, in: claimant.namespace) })
             open = zip(own, replies).compactMap { if case .refused = $1 { $0.key } else { nil } }
         }
+        return []
+    }
+
+    package func claimedKeys() async throws -> [ClaimedKey]? {
+        var claimed: [ClaimedKey] = []
+        var cursor: String?
+        repeat {
+            let page = try await self.tier.keys(in: Self.namespace, prefix: Resource.loadPrefix, after: cursor)
+            for names in page.keys.batches {
+                for (name, entry) in zip(names, try await self.read(named: names, for: .inspection)) {
+                    guard let holder = Self.record(in: entry)?.holder(remaining: nil) else { continue }
+                    claimed.append(ClaimedKey(as: try Resource(name), by: holder))
+                }
+            }
+            cursor = page.next
+        } while cursor != nil
+        return claimed
     }
 
     package func holders(of keys: [String], in namespace: String, isWaiting: Bool) async throws -> [Holder?] {
@@ -122,12 +139,20 @@ package struct ClaimRecords: ClaimStore {
         -> [Entry]
     {
         let names = keys.map { Resource(loadOf: $0, in: namespace).name }
-        return zip(keys, try await self.tier.read(names, in: Self.namespace, for: purpose).entries).map { key, entry in
-            var record = Claimant.Record.decode(entry.payload ?? [])
-            // Before the first renewal, the token is the version of the entry.
-            if record?.token == nil { record?.token = entry.version }
-            return Entry(key: key, version: entry.version, record: record)
+        return zip(keys, try await self.read(named: names, for: purpose)).map { key, entry in
+            Entry(key: key, version: entry.version, record: Self.record(in: entry))
         }
+    }
+
+    private func read(named names: [String], for purpose: TierReadPurpose) async throws -> [TierEntry] {
+        try await self.tier.read(names, in: Self.namespace, for: purpose).entries
+    }
+
+    private static func record(in entry: TierEntry) -> Claimant.Record? {
+        var record = Claimant.Record.decode(entry.payload ?? [])
+        // Before the first renewal, the token is the version of the entry.
+        if record?.token == nil { record?.token = entry.version }
+        return record
     }
 
     private func holding(_ entry: Entry, for claimant: Claimant) throws -> TierWrite {

@@ -13,8 +13,11 @@ package protocol ClaimStore: Sendable {
     func claim(_ requests: [ClaimRequest], for claimant: Claimant) async throws -> [ClaimReply]
     /// Begins the leases of those keys anew that the claimant still has.
     func renew(_ keys: [String], for claimant: Claimant) async throws
-    /// Ends the claims that the claimant still has.
-    func end(_ keys: [String], for claimant: Claimant, with outcome: ClaimOutcome) async throws
+    /// Ends the claims that the claimant still has, and returns the keys whose waiters need a message.
+    @discardableResult
+    func end(_ keys: [String], for claimant: Claimant, with outcome: ClaimOutcome) async throws -> [String]
+    /// Lists the claims of all caches for an operator; `nil` if this server cannot have any.
+    func claimedKeys() async throws -> [ClaimedKey]?
     /// Returns who has claimed keys; with `isWaiting`, the store signals the end of these claims if it can.
     func holders(of keys: [String], in namespace: String, isWaiting: Bool) async throws -> [Holder?]
     /// Returns the outcomes of the claims that have dismissed their waiters within a time before now.
@@ -35,7 +38,7 @@ package enum ClaimSignal: Sendable {
     case none
     /// See ``ClaimStore/subscribe(_:)``.
     case signalOfStore
-    /// A message on the bus; see ``Claimant/noteWaiter(for:)``.
+    /// A message on the bus; see ``ClaimedWriteReply/isAwaited``.
     case messageOfHolder
 }
 
@@ -47,6 +50,8 @@ package protocol ClaimingTier: Sendable {
     var visibleClaims: (any ClaimStore)? { get }
     /// Whether loads use the claims instead of the locks of a store.
     func replacesLocks(of store: StoreCapabilities) -> Bool
+    /// Writes loaded values, each of which ends the claim that has its token.
+    func writeEndingClaims(_ writes: [TierWrite], in namespace: String) async throws -> [ClaimedWriteReply]
 }
 
 extension ClaimingTier {
@@ -86,6 +91,30 @@ package enum ClaimReply: Sendable {
     case granted(FencingToken, version: UInt64?)
     /// Another claimant has the key; with the reference of its `Holder` if that is known.
     case held(by: String?)
+}
+
+/// The result of a write that ends a claim.
+package struct ClaimedWriteReply: Sendable {
+    package let write: TierWriteReply
+    /// Whether another process has waited for the claim, and needs a message.
+    package let isAwaited: Bool
+
+    package init(_ write: TierWriteReply, isAwaited: Bool = false) {
+        self.write = write
+        self.isAwaited = isAwaited
+    }
+}
+
+/// A claim as an operator sees it.
+package struct ClaimedKey: Sendable {
+    /// The lock that the claim stands for.
+    let resource: Resource
+    let holder: Holder
+
+    package init(as resource: Resource, by holder: Holder) {
+        self.resource = resource
+        self.holder = holder
+    }
 }
 
 /// One load operation as the holder of claims in a tier.
@@ -154,10 +183,10 @@ package final class Claimant: Sendable, Hashable {
     var keys: Set<String> { self.state.withLock { $0.keys } }
 
     /// Notes keys before they are requested, so that they are released even if the reply is lost.
-    package func willRequest(_ keys: [String]) { self.state.withLock { $0.keys.formUnion(keys) } }
+    func willRequest(_ keys: [String]) { self.state.withLock { $0.keys.formUnion(keys) } }
 
     /// Notes the reply for a key; `nil` if a read has found an entry, and has not tried to claim it.
-    package func note(_ reply: ClaimReply?, for key: String) {
+    func note(_ reply: ClaimReply?, for key: String) {
         self.state.withLock { state in
             state.replies[key] = reply
             if case .granted? = reply { return }
@@ -166,7 +195,7 @@ package final class Claimant: Sendable, Hashable {
     }
 
     /// Notes that another process has waited for a claim that has ended, and needs a message.
-    package func noteWaiter(for key: String) { self.state.withLock { $0.awaited.append(key) } }
+    func noteWaiter(for key: String) { self.state.withLock { $0.awaited.append(key) } }
 
     func takeAwaitedKeys() -> [String] { self.state.withLock { exchange(&$0.awaited, with: []) } }
 

@@ -143,7 +143,7 @@ package struct Handshake: Sendable {
             """
             the Redis server may evict keys, and locks with them (maxmemory-policy \(policy)); set it to noeviction, or \
             add ?eviction=allow to the URL to accept that; caches work there with HoldfastService(url:), and with \
-            RedisCacheTier(redis, keepsLoadLocks: true) without locks:
+            a CacheService without locks:
             """
         )
     }

@@ -106,7 +106,6 @@ public final class HealthCheck: Sendable {
         }
         var problems = failing.map(\.symptom)
         if report.hasFallenBack == true { problems.append("the secondary tier is in use") }
-        if let locks = report.locks, locks != .closed { problems.append("values are loaded without locks") }
         guard !problems.isEmpty else { return HealthReport.Check(status: .pass) }
         return HealthReport.Check(status: .warn, output: problems.joined(separator: "; "))
     }

@@ -270,7 +270,8 @@ extension HoldfastService {
         guard let tier = self.caches.sharedTier else {
             throw CacheError(
                 .invalidArgument,
-                "sessions and idempotency keys need a service with a tier; use file:/DIRECTORY instead of sqlite:"
+                "sessions and idempotency keys need a service with a tier; pass cachesURL: or set HOLDFAST_CACHES_STORE, "
+                    + "or use file:/DIRECTORY instead of sqlite:"
             )
         }
         var store = try ValueStore(tier, name: name, clock: self.clock)

@@ -152,7 +152,7 @@ final class Engine: Sendable {
     let stopRequest = Wakeup()
     /// The durations that are derived from the configured lease.
     private let usualSpans: LeaseTimeline.Spans
-    private let observer: (any LockObserver)?
+    let observer: (any LockObserver)?
     /// Whether the service has an observer.
     let isObserved: Bool
     let state: Mutex<State>

@@ -44,7 +44,10 @@ extension LockService {
         options: LockOptions = LockOptions(),
         _ work: @escaping @Sendable (Lease) async throws -> Result
     ) async throws -> Result? {
-        try self.engine.checkDetaching()
+        try self.engine.checkDetaching(
+            for:
+                "`once` cannot keep its record there; use Redis, Redlock or PostgreSQL, or a unique key in your database"
+        )
         let completion = try CompletionRecord(of: resource, suffix: "done", retention: retention, on: self)
         if try await completion.isSet(waitingAtMost: options.waitLimit) { return nil }
         let recorded = Mutex<Result?>(nil)

@@ -43,6 +43,8 @@ final class ClientLog: Sendable {
     /// The maximum number of lines that are passed on in each ``window``.
     private static let maximumLines = 10
     private static let window: Duration = .seconds(10)
+    /// What the library says when a server closes the connection.
+    private static let endOfStream = "Host is down"
 
     private struct State {
         var handler: (@Sendable (ZooKeeperLog.Level, String) -> Void)?
@@ -90,7 +92,14 @@ final class ClientLog: Sendable {
 
     /// Returns why the last connection to one of some ports failed, if the library has logged a reason.
     func failure(atAnyOf ports: some Sequence<Int32>) -> String? {
-        self.failures.withLock { failures in ports.lazy.compactMap { failures[$0] }.first }
+        let reason = self.failures.withLock { failures in ports.lazy.compactMap { failures[$0] }.first }
+        return reason == Self.endOfStream ? "the server closed the connection, as it does without a majority" : reason
+    }
+
+    /// Returns whether a server at one of some ports has accepted the last connection, and then closed it.
+    func wasClosed(atAnyOf ports: some Sequence<Int32>) -> Bool {
+        let reasons = [Self.endOfStream, "Connection reset by peer", "Broken pipe"]
+        return self.failures.withLock { failures in ports.contains { reasons.contains(failures[$0] ?? "") } }
     }
 
     /// Reads the port and the reason of a line such as `Socket 127.0.0.1:2181 zk retcode=-4, errno=111(Connection

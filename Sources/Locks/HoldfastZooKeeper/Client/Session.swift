@@ -71,6 +71,7 @@ final class Session: Sendable {
         /// When the handle was last seen without a connection on which the servers may have accepted the session.
         var lastApart: Instant?
         var lastProblem: String?
+        var hasCheckedForTLS = false
         /// Whether a server has answered a request, after which a refusal of the user is an outage.
         var wasAccepted = false
         var waiters: [(deadline: Instant, resume: @Sendable () -> Void)] = []
@@ -131,9 +132,9 @@ final class Session: Sendable {
     /// How long a holder can rely on a lock.
     var lease: Duration { self.state.withLock { $0.timing.lease } }
 
-    /// Returns whether the leader certainly keeps a session and its nodes until a given time.
+    /// Returns whether holders may rely on a session and its nodes until a given time.
     func isKept(epoch: Int, until end: Instant) -> Bool {
-        self.state.withLock { $0.isKept(epoch: epoch, until: end) }
+        self.settings.hasExpendableLocks || self.state.withLock { $0.isKept(epoch: epoch, until: end) }
     }
 
     /// Waits until the leader certainly keeps a session until a given time; all waiting callers share one request.
@@ -450,7 +451,8 @@ final class Session: Sendable {
         }
         for waiter in over { waiter.resume() }
         self.settleConfirmations(at: now)
-        self.sendHeartbeat(at: now)
+        if !self.settings.hasExpendableLocks { self.sendHeartbeat(at: now) }
+        self.checkForTLS()
         // If the handle is busy, this check is skipped. The time is then earlier than necessary, which is safe.
         if let seen = handle?.stateUnlessBusy, seen != ZOO_CONNECTED_STATE, seen != ZOO_ASSOCIATING_STATE {
             self.state.withLock { if $0.epoch == epoch { $0.lastApart = now } }
@@ -461,6 +463,20 @@ final class Session: Sendable {
             CallbackTable.shared.poll(on: handle.number, at: now)
         }
         self.tell(.tick(now), to: listeners)
+    }
+
+    /// Finds out once whether the servers close the first connections because they expect TLS.
+    private func checkForTLS() {
+        let isDue = self.state.withLock { state in
+            guard !state.wasConnected, !state.hasCheckedForTLS else { return false }
+            state.hasCheckedForTLS = ClientLog.shared.wasClosed(atAnyOf: self.settings.ports)
+            return state.hasCheckedForTLS
+        }
+        guard isDue else { return }
+        TLSProbe.findServer(among: self.settings.servers) { [weak self] server in
+            let problem = "\(server) expects TLS, which needs a proxy such as stunnel; see Docs/Stores/ZooKeeper.md"
+            self?.state.withLock { if !$0.wasConnected { $0.lastProblem = problem } }
+        }
     }
 
     /// Moves the session to the next server if the present one has been silent for too long.

@@ -122,7 +122,9 @@ extension QueueMachine {
                 // In this state, no event would tell that the request can be granted.
                 let isIdle = self.blockers.isEmpty && self.calls == 0
                 let next = isIdle ? self.pause?.end ?? self.attempt.since : nil
-                return [next, self.waitEnd].compactMap(\.self).min()
+                // A request that does not wait still gets the answer to its first look at the queue.
+                let isAwaitingList = !self.questions.isEmpty && self.calls > 0
+                return [next, isAwaitingList ? nil : self.waitEnd].compactMap(\.self).min()
             case .held(let hold):
                 if hold.isUnsettled { return hold.since }
                 if case .due = hold.waitNote { return hold.since }

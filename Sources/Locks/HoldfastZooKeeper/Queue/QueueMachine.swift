@@ -665,7 +665,7 @@ struct QueueMachine: Sendable {
         var next = now.advanced(by: .seconds(3600))
         var due: [Entry] = []
         for entry in self.entries.values {
-            let time = entry.due ?? next
+            guard let time = entry.due else { continue }
             if time <= now { due.append(entry) }
             next = min(next, time)
         }

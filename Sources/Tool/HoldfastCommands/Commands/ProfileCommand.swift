@@ -52,7 +52,7 @@ package struct ProfileCommand: AsyncParsableCommand {
     package func run() async throws {
         guard let caches = try self.storage.cacheOperator(bus: self.bus.url) else {
             let message =
-                "processes answer through the tier of their caches, and \(try self.storage.name()) is none; use --store"
+                "processes answer through the tier of their caches, and \(try self.storage.name()) is none; use --store or --caches-store"
             throw CommandFailure(ExitStatus.configuration, message: message)
         }
         var progress = Progress()

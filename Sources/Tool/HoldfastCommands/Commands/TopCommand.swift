@@ -65,21 +65,22 @@ package struct TopCommand: AsyncParsableCommand {
         let inbox = SignalInbox()
         let (pattern, storage) = (ResourcePattern(shown: self.pattern), self.storage)
         let url = try storage.url()
-        let contents: TopState.Contents = url.keepsLocks ? url.keepsCaches ? .both : .locks : .caches
+        let hasCaches = try storage.hasCaches()
+        let contents: TopState.Contents = url.keepsLocks ? hasCaches ? .both : .locks : .caches
         let list = self.list.flatMap { LockList(rawValue: $0.rawValue) }
         let showsCaches = self.list == .caches
-        guard list == nil || url.keepsLocks, !showsCaches || url.keepsCaches else {
+        guard list == nil || url.keepsLocks, !showsCaches || hasCaches else {
             let message = "\(try storage.name()) keeps no \(showsCaches ? "caches" : "locks")"
             throw CommandFailure(ExitStatus.configuration, message: message)
         }
         // A directory that does not exist yet is opened as soon as it does.
         let (opened, bus) = (OpenedCaches(), self.bus.url)
-        _ = try BusOptions.open(url.keepsCaches ? bus : nil)
+        _ = try BusOptions.open(hasCaches ? bus : nil)
         let loop = TopLoop(
             start: TopState(list: list ?? .holders, contents: contents, showsCaches: showsCaches),
             interval: self.interval,
             count: self.count,
-            store: try storage.name(),
+            store: try storage.names(),
             caches: {
                 var overview = try await opened.caches(of: storage, bus: bus).overview()
                 overview.caches.removeAll { !pattern.matches(text: $0.name) }

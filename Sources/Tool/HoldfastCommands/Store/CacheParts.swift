@@ -47,7 +47,8 @@ package struct CacheParts: Sendable {
                 let stores = StoreKind.with(.caches)
                 throw CommandFailure(
                     ExitStatus.configuration,
-                    message: "a shared cache needs \(stores.names); use --store \(stores.forms)"
+                    message:
+                        "a shared cache needs \(stores.names); use --store \(stores.forms), or --caches-store beside the store of the locks"
                 )
             }
             return CacheParts(tier: shared.tier, bus: shared.bus)

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
-package import Holdfast
+import Holdfast
 package import HoldfastCache
 import HoldfastConsole
 import HoldfastKit
-package import HoldfastOperators
+import HoldfastOperators
 import HoldfastSupport
 
 /// The options that select the cache.
@@ -29,7 +29,7 @@ package struct CacheTarget: ParsableArguments {
     package func open(writing: Bool = false) throws -> (inspector: TierInspector, editor: TierEditor, parts: CacheParts)
     {
         let parts = try CacheParts.make(
-            try self.storage.url(),
+            try self.storage.cachesURL(),
             timeout: CacheParts.operatorTimeout,
             mayCreate: writing
         )
@@ -83,26 +83,5 @@ package struct BusOptions: ParsableArguments {
         } catch let problem as StoreURL.Problem {
             throw CommandFailure(ExitStatus.configuration, message: "the bus cannot be used: \(problem)")
         }
-    }
-}
-
-extension StoreOptions {
-    /// Opens all caches of the store for an operator.
-    ///
-    /// - Parameters:
-    ///   - bus: The URL of the bus; `nil` for that of the environment or the store.
-    ///   - locks: The lock service that shows who loads a key.
-    /// - Returns: The operator; `nil` if the store keeps no caches. Nothing is sent yet.
-    /// - Throws: ``CommandFailure`` if the store or the bus cannot be used.
-    package func cacheOperator(bus: String?, locks: LockService? = nil) throws -> TierOperator? {
-        let url = try self.url()
-        guard url.keepsCaches else { return nil }
-        // A directory that also keeps the locks is created with them.
-        let parts = try CacheParts.make(
-            url,
-            timeout: CacheParts.operatorTimeout,
-            mayCreate: locks != nil && url.keepsLocks
-        )
-        return TierOperator(tier: parts.tier, bus: try BusOptions.open(bus) ?? parts.bus, locks: locks, formats: .all)
     }
 }

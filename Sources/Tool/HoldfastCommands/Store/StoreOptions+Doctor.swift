@@ -12,8 +12,12 @@ extension StoreOptions {
     package func examine(by doctor: Doctor) async throws -> Doctor.Examination {
         let url = try self.url()
         let missingFile = StoreFactory.missingFile(of: url)
-        let own = url.scheme == "file" || !url.keepsLocks ? [try await Self.checkTier(at: url)] : []
+        let second = try self.secondURL()
+        var own: [Finding] = []
+        if second == nil, url.scheme == "file" || !url.keepsLocks { own.append(try await Self.checkTier(at: url)) }
         let caches = own.contains { $0.severity == .problem } ? nil : try self.cacheOperator(bus: nil)
+        if let second, let caches { own.append(try await Self.check(caches.tier, at: second)) }
+        if let caches { own += try self.singleServer(of: caches.tier) }
         var found: Doctor.Examination
         if url.keepsLocks, url.scheme != "file" || missingFile == nil {
             let store = try StoreFactory.make(url)
@@ -29,10 +33,33 @@ extension StoreOptions {
             let (value, advice) = ("\(missingFile) was made just now", "check the path if locks should be in it")
             found.findings.insert(Finding(name: "file", value: value, severity: .warning, advice: advice), at: 0)
         }
-        if case .cacheServer(let server) = url, server.kind == .hazelcast {
+        if case .cacheServer(let server) = second ?? url, server.kind == .hazelcast {
             found.findings.append(Self.hazelcastWarning)
         }
         return found
+    }
+
+    /// Reads from the store of the second URL.
+    private static func check(_ tier: any CacheTier, at url: StoreURL) async throws -> Finding {
+        do {
+            try await tier.checkAccess()
+            return Finding(name: "caches", value: url.description)
+        } catch let error as CacheError {
+            return Finding(name: "caches", value: url.description, severity: .problem, advice: error.message)
+        }
+    }
+
+    /// Names the one Redis server without which shards are down, or the caches of a second URL.
+    private func singleServer(of tier: any CacheTier) throws -> [Finding] {
+        var server = (tier as? ShardedTier)?.shards.first?.name
+        if try self.secondURL() != nil, let redis = (tier as? RedisCacheTier)?.connection.configuration,
+            redis.sentinels == nil, redis.cluster == nil
+        {
+            server = redis.displayAddress
+        }
+        guard let server else { return [] }
+        let advice = "to survive its loss, give the services a Redis Sentinel or Cluster as the URL of their caches"
+        return [Finding(name: "shared caches", value: "depend on the single server \(server)", advice: advice)]
     }
 
     /// The ACL rule of a user that takes locks and keeps caches.

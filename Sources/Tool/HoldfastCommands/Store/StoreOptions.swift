@@ -33,6 +33,16 @@ package struct StoreOptions: StoreSource {
     )
     package var storeFile: String?
 
+    /// The URL of another store for shared caches.
+    @Option(
+        name: .long,
+        help: ArgumentHelp(
+            "The URL of the shared caches and the reports of processes, or `none` (default: the store of the locks; without --store, $HOLDFAST_CACHES_STORE or that line of --store-file).",
+            valueName: "url"
+        )
+    )
+    package var cachesStore: String?
+
     /// Creates the options for the argument parser.
     package init() {}
 

@@ -46,8 +46,7 @@ package enum StoreURL: Sendable, Hashable {
         case .redis(let url): self = .redis(url: url)
         case .postgres(let url):
             do { self = .postgres(try PostgresURL(url)) } catch { throw Problem(description: error.message) }
-        case .other(let url, let scheme) where ["zookeeper", "zk", "zookeepers", "zks"].contains(scheme):
-            self = .zookeeper(url: try Self.ensemble(url))
+        case .zookeeper(let url): self = .zookeeper(url: try Self.ensemble(url))
         case .other(let url, let scheme):
             guard let server = try CacheServerURL(url, scheme: scheme) else {
                 throw ServiceURL.unknown(url, scheme: scheme, forms: Self.forms)
@@ -63,7 +62,8 @@ package enum StoreURL: Sendable, Hashable {
         case .sqlite(let path): .sqlite(path: path)
         case .redis(let url): .redis(url: url)
         case .directory(let path): .directory(path: path)
-        case .postgres, .zookeeper, .cacheServer: .other(url: self.text, scheme: self.scheme)
+        case .zookeeper(let url): .zookeeper(url: url)
+        case .postgres, .cacheServer: .other(url: self.text, scheme: self.scheme)
         }
     }
 

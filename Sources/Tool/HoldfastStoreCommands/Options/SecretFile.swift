@@ -57,10 +57,9 @@ package enum SecretFile {
     ///
     /// - Throws: ``CommandFailure``, also when the file names several stores and does not say which is meant.
     package static func url(of path: String) throws -> String {
-        let lines = try Self.text(of: path).split(whereSeparator: \.isNewline)
-            .map { URLText.trimmed(String($0)) }.filter { !$0.isEmpty && !$0.hasPrefix("#") }
+        if let store = try Self.value(of: "HOLDFAST_STORE", in: path) { return store }
+        let lines = try Self.lines(of: path)
         let variables = lines.compactMap(Self.variable)
-        if let store = variables.last(where: { $0.name == "HOLDFAST_STORE" }) { return store.value }
         guard let first = lines.first else {
             throw CommandFailure(
                 ExitStatus.configuration,
@@ -76,6 +75,18 @@ package enum SecretFile {
             )
         }
         return variables.first?.value ?? first
+    }
+
+    /// The value that a file gives a variable; `nil` if it sets none of that name.
+    ///
+    /// - Throws: ``CommandFailure``.
+    package static func value(of name: String, in path: String) throws -> String? {
+        try Self.lines(of: path).compactMap(Self.variable).last { $0.name == name }?.value
+    }
+
+    private static func lines(of path: String) throws -> [String] {
+        try Self.text(of: path).split(whereSeparator: \.isNewline)
+            .map { URLText.trimmed(String($0)) }.filter { !$0.isEmpty && !$0.hasPrefix("#") }
     }
 
     /// Reads `NAME=value` and `export NAME="value"`, also with spaces around the `=`; `nil` for anything else.

@@ -11,14 +11,13 @@ struct PressureDay {
 
     /// Light traffic that keeps its pace and its mix when the service is slow; Redlock's three servers get half of it.
     var mix: Traffic.Mix {
-        let share = self.servers.redlock == nil ? 1 : 0.5
-        return Traffic.Mix(
+        Traffic.Mix(
             visitors: 0,
-            newVisitorsPerSecond: 1.5 * share,
-            bookingInterval: .milliseconds(250) / share,
+            newVisitorsPerSecond: 1.5,
+            bookingInterval: .milliseconds(250),
             editors: 1,
-            hasBursts: false
-        )
+            burstSize: 0
+        ).divided(by: self.servers.redlock == nil ? 1 : 2)
     }
 
     func run(_ plan: [[Pressure]], seed: UInt64) async throws {

@@ -6,7 +6,7 @@ import HoldfastTesting
 import PostgresTestSupport
 import ShopAPI
 
-/// The servers of `make chaos` under the service: PostgreSQL with its tables, and Redis if that is the store.
+/// The servers of `make chaos` under the service: PostgreSQL with its tables, and Redis and ZooKeeper if used.
 ///
 /// No fault loses what the store as a whole has logged, or the judge could not tell whose loss it is.
 final class Servers {
@@ -32,6 +32,7 @@ final class Servers {
     private let days: Soak.Days
     private let postgres: PostgresDeployment
     private let redis: DistantRedis?
+    let zookeeper: DistantZooKeeper?
 
     init(for store: StoreKind, days: Soak.Days) async throws {
         let settings = [
@@ -40,8 +41,10 @@ final class Servers {
         ]
         self.postgres = try await PostgresDeployment(isPooled: false, settings: settings)
         self.redis = store == .postgres ? nil : try await DistantRedis(isRedlock: store == .majority)
+        self.zookeeper = store == .zookeeper ? try await DistantZooKeeper() : nil
         let proxied = days == .pressure ? self.postgres.ports : []
-        self.network = try self.redis?.network ?? StoreNetwork(to: proxied, roundTrip: .zero)
+        let network = try self.redis?.network ?? StoreNetwork(to: proxied, roundTrip: .zero)
+        self.network = StoreNetwork(network, and: self.zookeeper?.network)
         self.days = days
         self.database = Administrator(url: Self.url(of: self.postgres, as: "postgres") + "&timeout=60s")
         try await self.settle()
@@ -92,8 +95,10 @@ final class Servers {
         let feed =
             "postgres://app:app-secret@\(self.postgres.hosts(ports))/shop?application_name=\(process)"
             + (installs ? "" : "&install=no")
-        return [
-            "HOLDFAST_STORE=\(self.redis?.url ?? feed)", "FEED=\(feed)", "DAYS=\(self.days.rawValue)",
+        let url = self.redis?.url ?? feed
+        let stores = self.zookeeper?.url.map { ["HOLDFAST_STORE=\($0)", "HOLDFAST_CACHES_STORE=\(url)"] }
+        return (stores ?? ["HOLDFAST_STORE=\(url)"]) + [
+            "FEED=\(feed)", "DAYS=\(self.days.rawValue)",
             "DATABASE=\(Self.url(of: self.postgres, as: "shop"))",
         ]
     }
@@ -104,7 +109,10 @@ final class Servers {
     var logs: [String] { self.postgres.logs }
 
     var faultsOfStore: [ServerFault] {
-        self.redis?.faults ?? self.postgres.faults.filter { $0.loss == nil } + [self.postgres.switchover]
+        guard let redis = self.redis else {
+            return self.postgres.faults.filter { $0.loss == nil } + [self.postgres.switchover]
+        }
+        return redis.faults + (self.zookeeper?.faultsOfFollower ?? [])
     }
 
     /// Causes a fault in the tables that a number chooses, and returns the tables whose loads it makes fail.
@@ -130,11 +138,15 @@ final class Servers {
     func settle() async throws {
         _ = try await self.postgres.settle()
         try await self.redis?.settle()
+        try await self.zookeeper?.settle()
     }
 
     /// Returns the bytes of each kind of key in Redis, or of the rows in each of Holdfast's tables.
     func sizesInStore() async throws -> [String: Int] {
-        if let redis = self.redis { return try redis.sizes() }
+        if var sizes = try self.redis?.sizes() {
+            sizes["the nodes of ZooKeeper"] = try self.zookeeper?.size()
+            return sizes
+        }
         var sizes: [String: Int] = [:]
         for table in try await self.database.run("SELECT tablename FROM pg_tables WHERE schemaname = 'holdfast'") {
             sizes[table] = try await self.database.number("SELECT sum(pg_column_size(t)) FROM holdfast.\(table) AS t")
@@ -145,11 +157,11 @@ final class Servers {
     /// Returns the time of some work, and what Holdfast has asked of the servers meanwhile.
     func measure(_ work: () async throws -> Void) async throws -> History.Period {
         let before = try await self.workOfPostgres()
-        let commands = try self.redisCommands()
+        let commands = try self.commands()
         let start = History.now
         try await work()
         var period = History.Period(time: start...History.now)
-        period.redisCommands = try self.redisCommands() - commands
+        period.commands = try self.commands() - commands
         let after = try await self.workOfPostgres()
         period.statements = after.statements - before.statements
         period.pages = after.pages - before.pages
@@ -168,8 +180,8 @@ final class Servers {
         return (sums[0], sums[1])
     }
 
-    /// Returns how many commands Redis has run, including those within scripts.
-    private func redisCommands() throws -> Int { try self.redis?.commands() ?? 0 }
+    /// Returns how many commands Redis has run, including those within scripts, and the requests to ZooKeeper.
+    private func commands() throws -> Int { try (self.redis?.commands() ?? 0) + (self.zookeeper?.requests() ?? 0) }
 
     /// Reads the shop's tables, and the queries of its loaders from the logs.
     func addTablesAndLoads(to history: inout History) async throws {

@@ -50,14 +50,15 @@ final class ServiceRun {
         self.directory = try TemporaryDirectory.make(prefix: "holdfast-soak-")
         self.servers = try await Servers(for: store, days: days)
         self.fleet = try Fleet(program: programs.service, directory: self.directory)
-        self.traffic = Traffic(to: self.fleet, database: self.servers.database)
+        self.traffic = Traffic(to: self.fleet, database: self.servers.database, sendsMessages: store != .zookeeper)
     }
 
     deinit { TemporaryDirectory.remove(self.directory) }
 
     /// The title of its column in the table.
     var title: String {
-        let store = self.store == .postgres ? "PostgreSQL" : self.store == .redis ? "Redis" : "Redlock"
+        let names: [StoreKind: String] = [.postgres: "PostgreSQL", .redis: "Redis", .zookeeper: "ZooKeeper and Redis"]
+        let store = names[self.store] ?? "Redlock"
         return store + (self.days == .pressure ? " under pressure" : self.store == .postgres ? "" : ", 2 ms away")
     }
 
@@ -146,7 +147,7 @@ final class ServiceRun {
 
     /// Has a few events, and waits for progress between them instead of for a time.
     func shortDay() async throws {
-        try await self.withTraffic(Traffic.Mix(visitors: 4, hasBursts: false)) {
+        try await self.withTraffic(Traffic.Mix(visitors: 4, burstSize: 0)) {
             let crash = self.servers.faultsOfStore.filter { $0.name.hasSuffix("crashes") }.map(Event.store)
             for event in [.kill, .deployment, .deployment] + crash {
                 try await self.awaitProgress()
@@ -173,13 +174,15 @@ final class ServiceRun {
         }
     }
 
-    /// Begins with a deployment; then each kind of event has its turn before one is repeated.
+    /// Begins with a deployment and the faults of a leader; then each kind of event has its turn before one is repeated.
     private func causeEvents(forSeconds seconds: Double) async throws {
         var all: [Event] =
             [.deployment, .bulkImport, .kill, .freeze] + Servers.SourceFault.allCases.map(Event.source)
             + self.servers.faultsOfStore.map(Event.store)
         if let redlock = self.servers.redlock { all.append(.rollingRestart(redlock)) }
-        var next = all.shuffled(using: &self.random) + [.deployment]
+        let ofLeader = (self.servers.zookeeper?.faultsOfLeader ?? []).map(Event.store)
+        var next = all.shuffled(using: &self.random) + ofLeader + [.deployment]
+        all += ofLeader
         var secondsLeft = seconds
         try await self.withTraffic {
             while secondsLeft > 0 {
@@ -222,6 +225,8 @@ final class ServiceRun {
     // MARK: - Steps
 
     private func withTraffic(_ mix: Traffic.Mix = Traffic.Mix(), during work: () async throws -> Void) async throws {
+        // Each load writes to three servers of ZooKeeper, which share the processor with the service.
+        let mix = mix.divided(by: self.store == .zookeeper ? 4 : 1)
         try await self.traffic.run(mix, seed: self.random.next(), during: work)
         self.lastCall = History.now
     }

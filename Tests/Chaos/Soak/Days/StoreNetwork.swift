@@ -13,6 +13,12 @@ struct StoreNetwork: Sendable {
         self.setLatency(adding: .zero)
     }
 
+    /// Joins the ways to two stores that are equally far away.
+    init(_ first: StoreNetwork, and second: StoreNetwork?) {
+        self.proxies = first.proxies + (second?.proxies ?? [])
+        self.roundTrip = first.roundTrip
+    }
+
     var ports: [UInt16] { self.proxies.map(\.port) }
 
     /// Passes all messages, and lets each round trip take longer than usual.

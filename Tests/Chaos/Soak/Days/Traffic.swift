@@ -15,16 +15,32 @@ final class Traffic: Sendable {
         /// The mean time between two payments or messages.
         var bookingInterval = Duration.milliseconds(60)
         var editors = 2
-        var hasBursts = true
+        /// The clients of each burst.
+        var burstSize = 32
+
+        /// Returns a part of this traffic.
+        func divided(by divisor: Int) -> Mix {
+            func part(of count: Int) -> Int { (count + divisor - 1) / divisor }
+            return Mix(
+                visitors: part(of: self.visitors),
+                newVisitorsPerSecond: self.newVisitorsPerSecond / Double(divisor),
+                bookingInterval: self.bookingInterval * divisor,
+                editors: part(of: self.editors),
+                burstSize: part(of: self.burstSize)
+            )
+        }
     }
 
     private typealias RowID = History.RowID
 
     private let fleet: Fleet
     private let database: Administrator
+    /// Whether the store has `once`, which the consumer of messages needs.
+    private let sendsMessages: Bool
     private let lastNumber = Atomic(0)
 
-    init(to fleet: Fleet, database: Administrator) {
+    init(to fleet: Fleet, database: Administrator, sendsMessages: Bool) {
+        self.sendsMessages = sendsMessages
         self.fleet = fleet
         self.database = database
     }
@@ -46,7 +62,7 @@ final class Traffic: Sendable {
             start(mix.newVisitorsPerSecond > 0 ? 1 : 0) { random in
                 await Arrivals(perSecond: mix.newVisitorsPerSecond, seed: random.next()).run(self.visit)
             }
-            start(mix.hasBursts ? 1 : 0, self.burst)
+            start(mix.burstSize > 0 ? 1 : 0) { try await self.burst(of: mix.burstSize, &$0) }
             start(1) { try await self.submitPaymentsAndMessages(of: mix, &$0) }
             start(mix.editors, self.edit)
             start(1) { try await self.changeOtherRows(3, every: .milliseconds(200), &$0) }
@@ -88,9 +104,9 @@ final class Traffic: Sendable {
     }
 
     /// A crowd reads the whole catalogue without a pause, as after a newsletter.
-    private func burst(_ random: inout SeededGenerator) async throws {
+    private func burst(of clients: Int, _ random: inout SeededGenerator) async throws {
         try await Task.sleep(for: random.duration(in: .seconds(2) ... .seconds(4)))
-        await self.crowd(of: 32, until: History.now + 2, using: &random) { $0.number(in: 1...Servers.readRows) }
+        await self.crowd(of: clients, until: History.now + 2, using: &random) { $0.number(in: 1...Servers.readRows) }
         try await Task.sleep(for: .seconds(10))
     }
 
@@ -143,7 +159,9 @@ final class Traffic: Sendable {
                 try await Task.sleep(for: random.duration(in: .zero...mix.bookingInterval * 2))
                 let number = self.nextNumber()
                 let account = random.number(in: 1...Servers.accounts)
-                let request: ShopRequest = random.chance(0.8) ? .payment(number, from: account) : .message(number)
+                let isPayment = random.chance(0.8)
+                guard isPayment || self.sendsMessages else { continue }
+                let request: ShopRequest = isPayment ? .payment(number, from: account) : .message(number)
                 group.addTask { [generator = random.fork()] in
                     var random = generator
                     try await self.submit(request, &random)

@@ -125,7 +125,8 @@ struct History: Sendable {
         var statements = 0
         /// The pages that the statements have read; a statement can be a batch of any size.
         var pages = 0
-        var redisCommands = 0
+        /// The commands in Redis, and the requests to ZooKeeper.
+        var commands = 0
     }
 
     /// A time of pressure; unlike a fault, it excuses no failed call, late change or repeated effect.
@@ -217,7 +218,7 @@ struct History: Sendable {
             let batches = self.batches.filter { period.time.contains($0.call.time.lowerBound) }
             let tasks = batches.compactMap(\.outcome?.finished).reduce(0, +)
             let ofPostgres = episode.pressures.hasHang ? period.statements : period.pages
-            let total = period.redisCommands > 0 ? period.redisCommands : ofPostgres
+            let total = period.commands > 0 ? period.commands : ofPostgres
             return Double(total) / Double(max(1, self.calls(begunDuring: period.time).count + tasks))
         }
         return work(in: episode.period) / work(in: self.calm)

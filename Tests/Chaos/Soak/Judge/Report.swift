@@ -125,8 +125,8 @@ struct Report: Sendable {
             ("loads for each read", share(loaded.count, of: calls.count { !$0.request.rows.isEmpty })),
             ("Holdfast's transactions in PostgreSQL for each request", share(calm.statements, of: calls.count)),
             (
-                "commands in Redis for each request",
-                calm.redisCommands == 0 ? "" : share(calm.redisCommands, of: calls.count)
+                "commands in Redis and ZooKeeper for each request",
+                calm.commands == 0 ? "" : share(calm.commands, of: calls.count)
             ),
             (
                 "staleness of outdated answers in ms: p99 / maximum",

@@ -12,8 +12,9 @@ import ShopAPI
 
 /// One replica of the service that `make soak` judges; it uses only the public API, and as the manual advises.
 ///
-/// Its variables are `PORT`, `REPLICA`, `RELEASE`, `HOLDFAST_STORE`, `DATABASE` for its own connections, and `FEED` for
-/// Holdfast's connections to that database. `DAYS=pressure` adds the parts that only that day uses.
+/// Its variables are `PORT`, `REPLICA`, `RELEASE`, `HOLDFAST_STORE`, `HOLDFAST_CACHES_STORE`, `DATABASE` for its own
+/// connections, and `FEED` for Holdfast's connections to that database.
+/// `DAYS=pressure` adds the parts that only that day uses.
 @main
 enum Replica {
     static func main() async throws {

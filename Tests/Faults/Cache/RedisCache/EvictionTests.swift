@@ -78,12 +78,12 @@ struct EvictionTests {
         let server = try await RedisServer(arguments: Self.evicting)
         let url = server.url + "?timeout=20s"
         let refusal = await #expect(throws: LockError.self) { try await RedisLockStore(url: url).run() }
-        #expect(refusal?.code == .storeRefused && refusal?.message.contains("keepsLoadLocks: true") == true)
+        #expect(refusal?.code == .storeRefused && refusal?.message.contains("without locks:") == true)
         let loads = Loads()
         try await withThrowingTaskGroup(of: Void.self) { group in
             for _ in 0..<4 {
                 group.addTask {
-                    let tier = try RedisCacheTier(RedisCacheConnection(url: url), keepsLoadLocks: true)
+                    let tier = try RedisCacheTier(RedisCacheConnection(url: url))
                     try await withCacheService(tier: tier) { caches in
                         _ = try await caches.sharedCache("n", of: Int.self, keyedBy: Int.self).value(for: 1) {
                             try await Task.sleep(for: .milliseconds(300))
@@ -95,14 +95,5 @@ struct EvictionTests {
             try await group.waitForAll()
         }
         #expect(loads.count.load(ordering: .relaxed) == 1)
-    }
-
-    @Test(arguments: [true, false])
-    func `the tier offers to keep the locks of loads only if the server evicts`(evicts: Bool) async throws {
-        let bench = try await CacheBench.own(evicts ? Self.evicting : [])
-        defer { withExtendedLifetime(bench) {} }
-        let tier = bench.tier
-        _ = try await tier.get("k", for: .load(timeout: .seconds(1)))
-        #expect(tier.keepsLoadLocks == evicts)
     }
 }

@@ -34,9 +34,9 @@ struct ClaimTests {
     private static let table = [
         Row(server: .memory, location: nil, reads: 1),
         Row(server: .memory, locks: .otherServer, location: "lock", reads: 2),
-        Row(server: .file, location: nil, reads: 1),
+        Row(server: .file, location: "record", reads: 1),
         Row(server: .file, locks: .otherServer, location: "lock", reads: 2),
-        Row(server: .redis, location: nil, reads: 1),
+        Row(server: .redis, location: "entry", reads: 1),
         Row(server: .redis, locks: .sameServer, location: "entry", reads: 1),
         Row(server: .redis, locks: .otherServer, location: "lock", reads: 2),
         Row(server: .redis, locks: .sameServer, isWrapped: true, location: "lock", reads: 2),

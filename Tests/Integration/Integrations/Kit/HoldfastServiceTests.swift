@@ -241,7 +241,7 @@ struct HoldfastServiceTests {
 
     @Test(arguments: [
         ("", "is empty"), ("localhost:6379", "put redis:// before it"), ("file:cache", "is relative"),
-        ("zookeeper://user:canary@host", "HoldfastService(locks:caches:)"), ("redis://", "has no host"),
+        ("memcached://user:canary@host", "HoldfastService(locks:caches:)"), ("redis://", "has no host"),
         ("redis://:canary@host/x", "database"),
     ])
     func badURL(url: String, cause: String) {

@@ -46,6 +46,8 @@ struct ServiceGroupTests {
         }
         #expect(try HoldfastService(config: reader(["HOLDFAST_STORE": "memory:"])).locks.capabilities.scope == .process)
         #expect(throws: (any Error).self) { try HoldfastService(config: reader([:])) }
+        let both = ["HOLDFAST_STORE": "memory:", "HOLDFAST_CACHES_STORE": "redis://127.0.0.1:1"]
+        #expect(try HoldfastService(config: reader(both)).caches.sharedTier?.name == "redis")
     }
 }
 #endif

@@ -24,11 +24,12 @@ struct PlanTests {
     @Test(
         "The seed chooses the store unless an argument does, and the printed command repeats the run",
         arguments: [
-            ("SEED=3 ONLY= DAYS= PRESSURE=", "ONLY=postgres SEED=3 DURATION=240"),
-            ("SEED=4 DAYS=faults", "ONLY=redis SEED=4 DURATION=240 DAYS=faults"),
-            ("SEED=5 PRESSURE=rush,row", "ONLY=majority SEED=5 DURATION=240 PRESSURE=row,rush"),
+            ("SEED=4 ONLY= DAYS= PRESSURE=", "ONLY=postgres SEED=4 DURATION=240"),
+            ("SEED=5 DAYS=faults", "ONLY=redis SEED=5 DURATION=240 DAYS=faults"),
+            ("SEED=6 PRESSURE=rush,row", "ONLY=majority SEED=6 DURATION=240 PRESSURE=row,rush"),
+            ("SEED=7", "ONLY=zookeeper SEED=7 DURATION=240"),
             ("SEED=3 ONLY=Redlock", "ONLY=majority SEED=3 DURATION=240"),
-            ("SEED=3 PAGE=table.md", "ONLY=postgres,redis,majority SEED=3 DURATION=240"),
+            ("SEED=3 PAGE=table.md", "ONLY=postgres,redis,majority,zookeeper SEED=3 DURATION=240"),
             ("SEED=5 FROM=abc", "ONLY=postgres,redis SEED=5 DURATION=240 FROM=abc"),
         ]
     )

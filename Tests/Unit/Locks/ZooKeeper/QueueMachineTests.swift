@@ -162,6 +162,22 @@ struct QueueMachineTests {
     }
 
     @Test
+    func `a request that does not wait keeps its node until it has an answer, whatever else is due`() {
+        var queue = VirtualQueue()
+        for _ in 0..<10 { queue.acquire(Fixture.request("q", mode: .shared)) }
+        queue.run()
+        let askers = (0..<10).map { _ in
+            var request = Fixture.request("q", mode: .shared)
+            request.waitLimit = .zero
+            return queue.acquire(request)
+        }
+        queue.now = queue.now.advanced(by: .seconds(1))
+        queue.handle(.tick)
+        queue.run()
+        #expect(askers.allSatisfy { Self.isGranted(queue.answers[$0]) })
+    }
+
+    @Test
     func `with its session all requests end: holders are told, and waiters ask again`() {
         var queue = VirtualQueue()
         let (held, next) = (Fixture.request("q"), Fixture.request("q"))

@@ -142,7 +142,7 @@ extension Stampede {
     /// Runs the getters of this process on the store with a URL.
     fileprivate func work(on url: StoreURL, start: Int64) async throws -> Log {
         let parts = try CacheParts.make(url)
-        if parts.tier.keepsLoadLocks {
+        if !url.keepsLocks || url.scheme == "postgres" {
             return try await self.work(tier: parts.tier, bus: parts.bus, locks: nil, start: start)
         }
         return try await withLockService(store: try StoreFactory.make(url)) { locks in

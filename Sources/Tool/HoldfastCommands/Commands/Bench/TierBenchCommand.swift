@@ -43,7 +43,7 @@ package struct TierBenchCommand: AsyncParsableCommand {
 
     /// Runs the measurement.
     package func run() async throws {
-        let tier = try CacheParts.make(try self.storage.url(), timeout: CacheParts.operatorTimeout).tier
+        let tier = try CacheParts.make(try self.storage.cachesURL(), timeout: CacheParts.operatorTimeout).tier
         let bench = TierBench(tier: tier, size: self.size, entries: self.entries, time: .seconds(self.seconds))
         try Output.line(try await bench.measure().text)
     }

@@ -72,7 +72,9 @@ package struct CacheExplainCommand: AsyncParsableCommand {
 
     /// The state of the lock, or the reason why it cannot be read: the entry is explained in both cases.
     private func lock(of key: String, in inspector: TierInspector) async throws -> EntryExplanation.Lock {
-        if let status = try await inspector.lockInTier(of: key) { return .seen(status) }
+        let claim = try await inspector.lockInTier(of: key)
+        // With a second URL, the store of the locks guards the loads, whatever the tier could do.
+        if let claim, try !claim.isFree || self.target.storage.secondURL() == nil { return .seen(claim) }
         let resource = Resource(loadOf: key, in: inspector.namespace)
         let url = try self.target.storage.url()
         var configuration: RedisConfiguration?
@@ -80,8 +82,8 @@ package struct CacheExplainCommand: AsyncParsableCommand {
         // Several servers keep locks by majority.
         case .redis(let text) where !RedisQuorumConfiguration.names(severalIn: text):
             configuration = try RedisConfiguration(url: text, defaultTimeout: CacheParts.operatorTimeout)
-        case .redis, .postgres: break
-        default: return .unknown("the locks are in another store")
+        case .redis, .postgres, .zookeeper: break
+        default: return claim.map { .seen($0) } ?? .unknown("the locks are in another store")
         }
         // The command takes no lock.
         configuration?.allowsEviction = true

@@ -42,7 +42,7 @@ package struct CacheStatsCommand: AsyncParsableCommand {
 
     /// Counts the entries and prints the statistics.
     package func run() async throws {
-        let url = try self.storage.url()
+        let url = try self.storage.cachesURL()
         let tier = try CacheParts.make(url, timeout: CacheParts.operatorTimeout, mayCreate: false).tier
         if let namespace = self.namespace { _ = try TierInspector(tier, namespace: namespace) }
         let redis = tier.traits.servers.compactMap { $0.tier as? RedisCacheTier }

@@ -1,0 +1,168 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastFileCache
+import HoldfastKit
+import HoldfastRedisCache
+import HoldfastTestSupport
+import HoldfastTesting
+import RedisTestSupport
+import Synchronization
+import Testing
+
+@Suite("Locks in one store, and caches in another one", .timeLimit(.minutes(10)))
+struct TwoStoresTests {
+    /// A loader that does not return before the test says so.
+    private final class HeldLoad: Sendable {
+        private let begun = Atomic(false)
+        private let released = Atomic(false)
+
+        func load() async throws -> Int {
+            self.begun.store(true, ordering: .relaxed)
+            try await eventually { self.released.load(ordering: .relaxed) }
+            return 1
+        }
+
+        func awaitBegin() async throws { try await eventually { self.begun.load(ordering: .relaxed) } }
+        func release() { self.released.store(true, ordering: .relaxed) }
+    }
+
+    private func prices(in caches: CacheService, loadLease: Duration = .seconds(50)) throws -> SharedCache<String, Int>
+    {
+        try caches.sharedCache("prices") {
+            $0.options.timeToLive = .seconds(600)
+            $0.options.hardTimeout = .seconds(50)
+            $0.options.tags = ["all"]
+            $0.loadLease = loadLease
+        }
+    }
+
+    @Test(arguments: ["sqlite:/tmp/locks.db", "zookeeper://z1", "memcached://m1", "redis://", " "])
+    func `a second URL that keeps no caches is named as the cause`(url: String) {
+        let error = #expect(throws: LockError.self) { try HoldfastService(url: "memory:", cachesURL: url) }
+        #expect(error?.code == .invalidArgument)
+        #expect(error?.message.hasPrefix("the second URL") == true)
+    }
+
+    @Test(arguments: [true, false])
+    func `a tier without a lock service lets one process load a key`(isRedis: Bool) async throws {
+        let url = try await RedisSandbox().url()
+        let directory = try TemporaryDirectory.make(prefix: "kit")
+        defer { TemporaryDirectory.remove(directory) }
+        func tier() throws -> any CacheTier {
+            try isRedis ? RedisCacheTier(RedisCacheConnection(url: url)) : FileCacheTier(directory: directory)
+        }
+        try await withCacheService(tier: tier()) { first in
+            try await withCacheService(tier: tier()) { second in
+                let (one, other) = (try self.prices(in: first), try self.prices(in: second))
+                let held = HeldLoad()
+                async let mine = one.value(for: "tea") { try await held.load() }
+                try await held.awaitBegin()
+                #expect(await other.explain("tea").lock?.holders.count == 1)
+                async let theirs = other.value(for: "tea") { 2 }
+                held.release()
+                #expect(try await [mine, theirs] == [1, 1])
+            }
+        }
+    }
+
+    @Test func `a wrong password in the second URL fails the start, and a server that is down does not`() async throws {
+        let server = try await SharedServers.redis.value
+        let error = await #expect(throws: LockError.self) {
+            try await withHoldfast(url: "memory:", cachesURL: "redis://nobody:wrong@127.0.0.1:\(server.port)") { _ in }
+        }
+        #expect(error?.code == .storeRefused)
+        let closed = try ReservedPort()
+        try await withHoldfast(url: "memory:", cachesURL: "redis://127.0.0.1:\(closed.number)") { _ in }
+        withExtendedLifetime(closed) {}
+    }
+
+    @Test func `an outage of the locks of loads is reported, and ends without a further load`() async throws {
+        let proxy = try await FaultProxy(to: SharedServers.redis.value.port, isFramed: false)
+        let locks = "redis://127.0.0.1:\(proxy.port)?prefix=\(SharedServers.uniqueName()):"
+        try await withHoldfast(url: locks, cachesURL: "memory:") { holdfast in
+            let prices = try self.prices(in: holdfast.caches)
+            proxy.refuse()
+            for key in ["a", "b", "c"] { #expect(try await prices.value(for: key) { 1 } == 1) }
+            try await eventually { holdfast.caches.reportForOperators().failing.contains("locks") }
+            proxy.pass()
+            try await eventually { holdfast.caches.report().locks == .closed }
+            #expect(holdfast.caches.failures[.locks] == nil)
+        }
+    }
+
+    #if ZooKeeper && os(Linux)
+    /// Returns a URL with a session that outlasts the `hardTimeout` of the cache.
+    private func url(ofZooKeeperAt port: UInt16, path: String = SharedServers.uniqueName()) -> String {
+        "zookeeper://127.0.0.1:\(port)/\(path)?session=60s&tick=200ms&timeout=20s&sharing=no"
+    }
+
+    @Test func `ZooKeeper has the locks and guards the loads, and Redis has the entries`() async throws {
+        let locks = try await self.url(ofZooKeeperAt: SharedServers.zooKeeper.value.port)
+        let caches = try await RedisSandbox().url()
+        try await withHoldfast(url: locks, cachesURL: caches) { first in
+            try await withHoldfast(url: locks, cachesURL: caches) { second in
+                let (one, other) = (try self.prices(in: first.caches), try self.prices(in: second.caches))
+                let held = HeldLoad()
+                async let mine = one.value(for: "tea") { try await held.load() }
+                try await held.awaitBegin()
+                async let theirs = other.value(for: "tea") { 2 }
+                try await eventually { try await second.locks.status(of: "cache/prices/tea").waiters.count == 1 }
+                held.release()
+                #expect(try await [mine, theirs] == [1, 1])
+                try await eventually { first.caches.isListening && second.caches.isListening }
+                try await one.remove("tea")
+                try await eventually { other.cached("tea") == nil }
+            }
+        }
+    }
+
+    @Test func `a loader that is cut off is replaced, while its other locks stay`() async throws {
+        let server = try await SharedServers.zooKeeper.value
+        let proxy = try FaultProxy(to: server.port, isFramed: false)
+        let path = SharedServers.uniqueName()
+        let caches = try await RedisSandbox().url()
+        try await withHoldfast(url: self.url(ofZooKeeperAt: proxy.port, path: path), cachesURL: caches) { first in
+            try await withHoldfast(url: self.url(ofZooKeeperAt: server.port, path: path), cachesURL: caches) { second in
+                let one = try self.prices(in: first.caches, loadLease: .seconds(5))
+                let other = try self.prices(in: second.caches, loadLease: .seconds(5))
+                let lease = try await first.locks.acquire("report")
+                let held = HeldLoad()
+                async let late = one.value(for: "tea") { try await held.load() }
+                try await held.awaitBegin()
+                proxy.hold()
+                #expect(try await other.value(for: "tea") { 2 } == 2)
+                #expect(try await second.locks.status(of: "report").holders.count == 1)
+                proxy.pass()
+                held.release()
+                _ = try await late
+                #expect(try await other.get("tea", consistency: .confirmed) == 2)
+                await lease.release()
+            }
+        }
+    }
+
+    @Test func `after a move of the locks to ZooKeeper, loads replace the entries from before`() async throws {
+        let locks = try await self.url(ofZooKeeperAt: SharedServers.zooKeeper.value.port)
+        let caches = try await RedisSandbox().url()
+        try await withHoldfast(url: caches) { _ = try await self.prices(in: $0.caches).value(for: "tea") { 1 } }
+        try await withHoldfast(url: locks, cachesURL: caches) { holdfast in
+            let prices = try self.prices(in: holdfast.caches)
+            try await prices.invalidate(tag: "all")
+            #expect(try await prices.value(for: "tea") { 2 } == 2)
+            #expect(try await prices.get("tea", consistency: .confirmed) == 2)
+        }
+    }
+
+    @Test func `what ZooKeeper alone cannot do says what to do`() async throws {
+        try await withHoldfast(url: self.url(ofZooKeeperAt: SharedServers.zooKeeper.value.port)) { holdfast in
+            let cache = #expect(throws: CacheError.self) { try self.prices(in: holdfast.caches) }
+            #expect(cache?.message.contains("cachesURL:") == true)
+            let once = await #expect(throws: LockError.self) {
+                try await holdfast.locks.once("mail", keptFor: .seconds(60)) { _ in }
+            }
+            #expect(once?.code == .unsupported)
+            #expect(once?.message.contains("`once`") == true)
+        }
+    }
+    #endif
+}
