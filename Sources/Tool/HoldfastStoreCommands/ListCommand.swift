@@ -39,9 +39,10 @@ package struct ListCommand<Storage: StoreSource>: StoreCommand {
         let pattern = ResourcePattern(shown: self.pattern)
         var statuses = try await self.storage.withExistingStore { service, _ in try await service.found(pattern) }
         if pattern.mayMatchLoads {
-            statuses += try await self.storage.claims { try await $0.allClaims() }.filter {
-                pattern.matches($0.resource)
-            }
+            // With locks in ZooKeeper, a load has both a lock and a claim.
+            let locked = Set(statuses.map(\.resource))
+            let claims = try await self.storage.claims { try await $0.allClaims() }
+            statuses += claims.filter { pattern.matches($0.resource) && !locked.contains($0.resource) }
         }
         statuses.sort { $0.resource < $1.resource }
         switch self.output.format {

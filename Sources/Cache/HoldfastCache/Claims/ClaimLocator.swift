@@ -10,6 +10,7 @@ import Synchronization
 /// | the service has | the claim of a key is |
 /// |---|---|
 /// | a ``ClaimingTier`` that no other tier wraps, and that replaces the locks or ``CacheTier/keepsLoadLocks`` without any | kept with the entry |
+/// | such a tier that ``CacheTier/keepsLoadLocks``, and locks in ZooKeeper | kept with the entry, and a lock; see ``PairedClaims`` |
 /// | a lock service, unless it commits each grant and a wrapped ``ClaimingTier`` replaces it | a lock |
 /// | a tier that ``CacheTier/keepsLoadLocks`` | one of the ``ClaimRecords`` |
 /// | none of these | not taken: each process loads |
@@ -17,12 +18,14 @@ package final class ClaimLocator: Sendable {
     enum Location {
         case lockService(GuardedLocks)
         case entries(any ClaimStore)
+        case entriesAndLocks(any ClaimStore, GuardedLocks)
         case records(ClaimRecords)
     }
 
     /// The lock service, if loads may use it.
     let locks: GuardedLocks?
     private let replacesLocks: Bool
+    private let pairsLocks: Bool
     /// `nil` if the keys of the tier belong to another program.
     let records: ClaimRecords?
     let owner: Claimant.Owner
@@ -35,6 +38,7 @@ package final class ClaimLocator: Sendable {
         self.replacesLocks = locks.flatMap { server?.replacesLocks(of: $0.capabilities) } ?? false
         let prefersRecords = self.replacesLocks && tier.keepsLoadLocks && locks?.capabilities.commitsEachGrant == true
         self.locks = prefersRecords ? nil : locks
+        self.pairsLocks = locks?.locks.store is any SessionBasedStore && tier.keepsLoadLocks
         self.records = servers.contains(where: \.hasForeignKeys) ? nil : ClaimRecords(tier: tier, clock: clock)
         self.owner = Claimant.Owner(OwnerID(process: process, serial: 0, label: TierClient.lockLabel))
         self.tier = tier
@@ -51,7 +55,10 @@ package final class ClaimLocator: Sendable {
         if self.replacesLocks || self.locks == nil && self.tier.keepsLoadLocks, let claims = self.entries?.claims {
             return .entries(claims)
         }
-        if let locks = self.locks { return .lockService(locks) }
+        if let locks = self.locks {
+            guard self.pairsLocks, let claims = self.entries?.claims else { return .lockService(locks) }
+            return .entriesAndLocks(claims, locks)
+        }
         return self.tier.keepsLoadLocks ? self.records.map(Location.records) : nil
     }
 
@@ -60,7 +67,7 @@ package final class ClaimLocator: Sendable {
         let resource = Resource(loadOf: key, in: namespace)
         if let locks = self.locks {
             let status = try await locks.status(of: resource)
-            guard self.replacesLocks, status.holders.isEmpty else { return status }
+            guard self.replacesLocks || self.pairsLocks, status.holders.isEmpty else { return status }
         }
         // Programs that wrap the tier have records where others claim the entry.
         var holders = try await self.records?.holders(of: [key], in: namespace, isWaiting: false) ?? []

@@ -19,6 +19,8 @@ final class LoadGuard: Sendable {
         case alone(after: ClaimOutcome?)
         /// Unknown, because the store of the claims has failed.
         case unknown(any Error)
+
+        var isElsewhere: Bool { if case .elsewhere = self { true } else { false } }
     }
 
     /// The claim of this process on a key.
@@ -65,6 +67,7 @@ final class LoadGuard: Sendable {
             switch self.context.locator.location {
             case .lockService(let locks)?: LockClaims(in: locks, context: self.context)
             case .entries(let store)?: TierClaims(in: store, context: self.context)
+            case .entriesAndLocks(let store, let locks)?: PairedClaims(in: store, and: locks, context: self.context)
             case .records(let store)?: TierClaims(in: store, context: self.context)
             case nil: nil
             }
@@ -72,13 +75,13 @@ final class LoadGuard: Sendable {
         return claims
     }
 
-    /// For whom reads of the tier take claims, and writes end them.
-    private var claimant: Claimant? { self.claims?.claimantOfReads }
-
     /// The purpose of the read before ``claim(_:)``, which lets the tier save a round trip.
     var readPurpose: TierReadPurpose {
         var purpose = TierReadPurpose.load(timeout: self.context.hardTimeout)
-        if case .entries? = self.context.locator.location { purpose.claimant = self.claimant }
+        switch self.context.locator.location {
+        case .entries?, .entriesAndLocks?: purpose.claimant = self.claims?.claimantOfReads
+        case .lockService?, .records?, nil: break
+        }
         return purpose
     }
 
@@ -99,6 +102,9 @@ final class LoadGuard: Sendable {
         }
         return answers
     }
+
+    /// Whether the operation has the claim on a key in the tier, which keeps others waiting even without the lock.
+    func hasPairedClaim(on key: String) -> Bool { (self.claims as? PairedClaims)?.hasClaim(on: key) ?? false }
 
     /// Returns the keys for which further waiting would only make the processes load one after the other.
     private func dismissals(of requests: [ClaimRequest], in claims: any Claims) async -> [String: ClaimOutcome] {
@@ -132,7 +138,7 @@ final class LoadGuard: Sendable {
 
     /// Writes loaded values, which ends their claims if those are beside the entries.
     func write(_ writes: [TierWrite], to tier: any CacheTier) async throws -> [TierWriteReply] {
-        guard let claimant = self.claimant, let entries = self.context.locator.entries else {
+        guard let claimant = self.claims?.claimantOfWrites, let entries = self.context.locator.entries else {
             return try await self.write(writes, overOtherTokensIn: tier)
         }
         let replies = try await entries.writeEndingClaims(writes, in: self.context.namespace)
@@ -204,6 +210,8 @@ final class LoadGuard: Sendable {
 protocol Claims: Sendable {
     /// For whom a read of the tier claims the keys that it does not find.
     var claimantOfReads: Claimant? { get }
+    /// Whose claims end with the write of their values.
+    var claimantOfWrites: Claimant? { get }
     /// Whether the operation may have the claim on a key.
     func holds(_ key: String) -> Bool
     func claim(_ requests: [ClaimRequest]) async -> [LoadGuard.Claim]
@@ -221,7 +229,7 @@ struct ClaimContext: Sendable {
     let tierClient: TierClient
     let locator: ClaimLocator
     /// That of the operation.
-    let budget: TimeoutBudget
+    var budget: TimeoutBudget
     let hardTimeout: Duration
     /// Whether no loader may run without a claim.
     let requiresClaim: Bool

@@ -44,6 +44,7 @@ final class LockClaims: Claims {
     }
 
     var claimantOfReads: Claimant? { nil }
+    var claimantOfWrites: Claimant? { nil }
 
     func holds(_ key: String) -> Bool { self.state.withLock { $0.leases[key] != nil } }
 

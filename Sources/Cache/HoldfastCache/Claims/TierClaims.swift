@@ -40,7 +40,14 @@ final class TierClaims: Claims {
 
     var claimantOfReads: Claimant? { self.store is ClaimRecords ? nil : self.claimant }
 
+    var claimantOfWrites: Claimant? { self.claimantOfReads }
+
     func holds(_ key: String) -> Bool { self.claimant.keys.contains(key) }
+
+    /// Whether the last reply for a key has granted it.
+    func isGranted(_ key: String) -> Bool {
+        if case .granted? = self.claimant.reply(for: key) { true } else { false }
+    }
 
     // MARK: - Claiming
 
@@ -98,13 +105,23 @@ final class TierClaims: Claims {
 
     // MARK: - Waiting
 
+    /// Whether the last reply for a key has named another claimant.
+    func isClaimedElsewhere(_ key: String) -> Bool {
+        if case .held? = self.claimant.reply(for: key) { true } else { false }
+    }
+
+    /// Makes the next ``claim(_:)`` ask for keys that others have had.
+    func forgetHolders(of keys: [String]) {
+        for key in keys { self.claimant.note(nil, for: key) }
+    }
+
     func wait(for keys: [String], or event: Wakeup) async {
         // One key for the reference of each holder, who ends its claims together.
         var watched: [String?: String] = [:]
         for key in keys.sorted(by: >) {
             if case .held(let holder)? = self.claimant.reply(for: key) { watched[holder] = key }
-            self.claimant.note(nil, for: key)
         }
+        self.forgetHolders(of: keys)
         let subscription = self.store.subscribe(event)
         defer { subscription.cancel() }
         let start = self.context.now

@@ -34,7 +34,8 @@ final class LoadOperation: Sendable {
         var supersessions = 0
         /// Whether the entry must be read again before the key is loaded.
         var needsRead = false
-        /// The claim, if this process has it.
+        /// Whether other processes wait for this one, and its grant unless the lock of a paired claim is missing.
+        var isClaimed = false
         var grant: LoadGuard.Grant?
         var history = WaitHistory()
 
@@ -316,8 +317,10 @@ final class LoadOperation: Sendable {
         for (var item, claim) in zip(items, claims) {
             if let result = self.apply(claim, to: &item) {
                 self.end(item.request, with: result)
-            } else if case .elsewhere = claim, self.mayWait(for: item) {
+            } else if claim.isElsewhere, self.mayWait(for: item) {
                 keys.elsewhere.append(item)
+            } else if !item.isClaimed, loadGuard.hasPairedClaim(on: item.name), !self.keepClaim(on: &item) {
+                self.end(item.request, with: self.cancellation())
             } else {
                 keys.own.append(item)
             }
@@ -343,11 +346,8 @@ final class LoadOperation: Sendable {
         let load = item.request.load
         switch claim {
         case .own(let grant, let version):
-            let supersessions = load.whenObsolete { [loadGuard, name = item.name] in loadGuard?.abandon(name) }
-            // A load that was superseded while it waited continues only for its callers and the tier.
-            guard let supersessions, supersessions == 0 || load.callers > 0 else { return self.cancellation() }
+            guard self.keepClaim(on: &item, isEntryCurrent: version != nil) else { return self.cancellation() }
             item.grant = grant
-            item.needsRead = version == nil || supersessions != item.supersessions
             return nil
         case .elsewhere:
             if load.isBackground, self.hasNoCallers(item.request) { return self.cancellation(from: .otherProcess) }
@@ -358,6 +358,17 @@ final class LoadOperation: Sendable {
         case .alone(let outcome): return outcome == .failed ? self.keptResult(for: item, because: .error) : nil
         case .unknown(let error): return self.result(withoutLock: error, for: item)
         }
+    }
+
+    /// Keeps the claim on a key until its load is obsolete, and returns whether the load is still wanted.
+    private func keepClaim(on item: inout Item, isEntryCurrent: Bool = false) -> Bool {
+        let load = item.request.load
+        let supersessions = load.whenObsolete { [loadGuard, name = item.name] in loadGuard?.abandon(name) }
+        // A load that was superseded while it waited continues only for its callers and the tier.
+        guard let supersessions, supersessions == 0 || load.callers > 0 else { return false }
+        item.isClaimed = true
+        item.needsRead = !isEntryCurrent || supersessions != item.supersessions
+        return true
     }
 
     /// Whether a load has no callers.
@@ -738,7 +749,7 @@ final class LoadOperation: Sendable {
         }
         let load = item.request.load
         // Changes before the claim are included in what was read and loaded after it.
-        guard load.supersessions == (item.grant == nil ? 0 : item.supersessions) else { return nil }
+        guard load.supersessions == (item.isClaimed ? item.supersessions : 0) else { return nil }
         let now = self.cache.now
         // The tier may have removed the tombstones of earlier removals by then.
         guard now <= load.startedAt.after(self.options.hardTimeout) else { return nil }
@@ -767,10 +778,8 @@ final class LoadOperation: Sendable {
                 if: .version(keyState.version)
             )
         {
-            if let grant = item.grant {
-                write.token = grant.token.rawValue
-                write.timeToLive = max(write.timeToLive, Self.handOverTime)
-            }
+            if let grant = item.grant { write.token = grant.token.rawValue }
+            if item.isClaimed { write.timeToLive = max(write.timeToLive, Self.handOverTime) }
             // A first load replaces nothing in other processes, and those that wait learn of it by the claim.
             if case .nothing = lookup { result.isAnnounced = item.hadValue || self.level == .source }
             return write.expendable

@@ -2,18 +2,11 @@
 
 import Holdfast
 import HoldfastCore
-import Synchronization
 
 /// A lock service behind a circuit breaker.
 ///
 /// While it is down, loads fail at once instead of waiting for a timeout.
 final class GuardedLocks: Sendable {
-    /// What has opened the breaker last.
-    private final class Outage: Sendable {
-        let error = Mutex<(any Error)?>(nil)
-        let begin = Wakeup()
-    }
-
     /// How long a load waits for a response.
     ///
     /// Does not limit the wait for a lock that another owner has.
@@ -21,7 +14,6 @@ final class GuardedLocks: Sendable {
     let locks: LockService
     private let host: GuardedService.Host
     private let gate: GuardedService
-    private let outage = Outage()
 
     /// Creates the breaker of a lock service.
     ///
@@ -42,10 +34,6 @@ final class GuardedLocks: Sendable {
                     .storeUnavailable,
                     "the lock store is not used for a moment, because it or the shared tier did not respond"
                 )
-            },
-            onOutage: { [outage] error in
-                outage.error.withLock { $0 = error }
-                outage.begin.wake(.signal)
             }
         )
     }
@@ -59,17 +47,12 @@ final class GuardedLocks: Sendable {
     var circuit: CircuitState { self.gate.circuit }
 
     /// Why loads get no locks; `nil` while the breaker is closed.
-    var error: (any Error)? { self.circuit == .closed ? nil : self.outage.error.withLock { $0 } }
+    var error: (any Error)? { self.gate.outage }
 
     /// Tries the store while the breaker is open, so that the first loads after an outage get their locks.
     func watch() async {
-        while await !self.outage.begin.wait().contains(.cancelled) {
-            while (try? await self.host.clock.sleep(for: GuardedTier.probeInterval)) != nil, self.circuit != .closed {
-                _ = try? await self.gate.callDirectly(by: nil) {
-                    try await self.locks.status(of: LockService.probeResource)
-                }
-            }
-            self.outage.error.withLock { if self.circuit == .closed { $0 = nil } }
+        await self.gate.watch {
+            _ = try await self.gate.callDirectly(by: nil) { try await self.locks.status(of: LockService.probeResource) }
         }
     }
 

@@ -22,8 +22,13 @@ final class GuardedService: Sendable {
     ///
     /// Short, because calls that try the service cost little.
     private static let longestPause: Int64 = 1_000_000_000
+    /// How often a service that is down is tried without a caller.
+    static let probeInterval: Duration = .seconds(1)
 
     private let host: Host
+    /// Woken when the breaker opens.
+    private let opened = Wakeup()
+    private let lastOutage = Mutex<(any Error)?>(nil)
     private let breaker = Mutex(CircuitBreaker(longestPause: GuardedService.longestPause))
     private let isOutage: @Sendable (any Error) -> Bool
     private let rejection: @Sendable () -> any Error
@@ -51,6 +56,9 @@ final class GuardedService: Sendable {
 
     /// The state of the circuit breaker.
     var circuit: CircuitState { self.breaker.withLock { $0.state } }
+
+    /// The error that has opened the breaker; `nil` while it is closed.
+    var outage: (any Error)? { self.circuit == .closed ? nil : self.lastOutage.withLock { $0 } }
 
     /// Whether a call would be rejected now.
     var isDown: Bool { self.breaker.withLock { $0.phase != .closed && $0.refuses(at: self.host.clock.now) } }
@@ -85,22 +93,22 @@ final class GuardedService: Sendable {
         switch self.breaker.withLock({ $0.admission(at: self.host.clock.now) }) {
         case .refused: throw self.rejection()
         case .tries:
-            return try await self.callDetached(
-                by: budget,
-                within: Self.trialWait,
-                isTrial: true,
-                call: call,
-                late: late
-            )
+            return try await self.callDetached(by: budget, within: limit, isTrial: true, call: call, late: late)
         case .passes:
-            guard let limit else { return try await self.callDirectly(by: budget, call: call) }
-            return try await self.callDetached(
-                by: budget,
-                within: limit.nanoseconds,
-                isTrial: false,
-                call: call,
-                late: late
-            )
+            guard limit != nil else { return try await self.callDirectly(by: budget, call: call) }
+            return try await self.callDetached(by: budget, within: limit, isTrial: false, call: call, late: late)
+        }
+    }
+
+    /// Calls the service while the breaker is open, so that its return is noticed without a caller.
+    ///
+    /// - Parameter probe: Makes a call, whose error the breaker records.
+    func watch(probe: () async throws -> Void) async {
+        while await !self.opened.wait().contains(.cancelled) {
+            while (try? await self.host.clock.sleep(for: Self.probeInterval)) != nil, self.circuit != .closed {
+                try? await probe()
+            }
+            self.lastOutage.withLock { if self.circuit == .closed { $0 = nil } }
         }
     }
 
@@ -125,35 +133,48 @@ final class GuardedService: Sendable {
         let (now, isOutage) = (self.host.clock.now, self.isOutage(error))
         if isOutage { budget?.failed(at: now, since: start) }
         if self.breaker.withLock({ $0.record(error, isOutage: isOutage, at: now, since: start) }) {
+            self.lastOutage.withLock { $0 = error }
+            self.opened.wake(.signal)
             self.onOutage(error)
         }
     }
 
     /// Makes a call in a task of its own, so that the caller can stop waiting before the call ends.
+    ///
+    /// A response after the limit does not close the breaker, or an overloaded service would get more calls with each one.
     private func callDetached<Answer: Sendable>(
         by budget: TimeoutBudget,
-        within limit: Int64,
+        within limit: Duration?,
         isTrial: Bool,
         call: @escaping @Sendable () async throws -> Answer,
         late: @escaping @Sendable (Answer) async -> Void
     ) async throws -> Answer {
         let (reply, ended, work) = (CallReply<Result<Answer, any Error>>(), Wakeup(), GuardedWork())
         let (start, timers) = (self.host.clock.now, self.host.timers)
+        let limit = limit?.nanoseconds ?? .max
         self.host.launch {
             do {
                 try await work.run {
-                    let answer = try await self.callDirectly(by: budget, call: call)
-                    if !reply.put(.success(answer)) { await late(answer) }
+                    let answer = try await call()
+                    let isAwaited = reply.put(.success(answer))
+                    if isAwaited || self.host.clock.now - start < limit {
+                        self.succeeded()
+                    } else if isTrial {
+                        self.recordFailure(self.rejection(), budget: nil, since: start)
+                    }
+                    if !isAwaited { await late(answer) }
                 }
             } catch {
+                self.recordFailure(error, budget: budget, since: start)
                 _ = reply.put(.failure(error))
             }
             ended.wake(.finished)
         }
-        var reasons = await timers.wait(for: ended, until: start.after(nanoseconds: limit))
-        if reasons == .timer, (self.host.clock.now - start) / 2 > limit {
+        let wait = isTrial ? Self.trialWait : limit
+        var reasons = await timers.wait(for: ended, until: start.after(nanoseconds: wait))
+        if reasons == .timer, (self.host.clock.now - start) / 2 > wait {
             // The process was suspended meanwhile, so a response may have arrived that nobody has read yet.
-            reasons = await timers.wait(for: ended, until: self.host.clock.now.after(nanoseconds: limit))
+            reasons = await timers.wait(for: ended, until: self.host.clock.now.after(nanoseconds: wait))
         }
         if let result = reply.take() { return try result.get() }
         if reasons.contains(.cancelled) {
@@ -171,13 +192,17 @@ final class GuardedService: Sendable {
 /// After the first slow failure the load continues without both, so that an outage costs it one timeout.
 final class TimeoutBudget: Sendable {
     private let end = Atomic(Int64.max)
+    private let outer: TimeoutBudget?
 
-    init() {}
+    /// Creates a budget.
+    ///
+    /// - Parameter outer: A budget with which this one ends, but which this one does not use up.
+    init(within outer: TimeoutBudget? = nil) { self.outer = outer }
 
     /// When the call began that did not get a response; `nil` while all services respond.
     var silentSince: Int64? {
         let time = self.end.load(ordering: .relaxed)
-        return time == .max ? nil : time
+        return time == .max ? self.outer?.silentSince : time
     }
 
     /// Records a failed call.

@@ -18,8 +18,6 @@ final class GuardedTier: Sendable {
 
     /// How long an error counts that does not open the breaker.
     private static let errorTTL: Duration = .seconds(10)
-    /// How often a tier that is down is tried without a caller.
-    static let probeInterval: Duration = .seconds(1)
 
     /// The tier.
     let tier: any CacheTier
@@ -33,8 +31,6 @@ final class GuardedTier: Sendable {
     private let retryTime: Int64
     private let gate: GuardedService
     private let errors = Mutex(Errors())
-    /// Woken when the breaker opens.
-    private let opened: Wakeup
 
     /// Creates the breaker of a tier.
     ///
@@ -55,8 +51,7 @@ final class GuardedTier: Sendable {
         self.clock = host.clock
         self.retries = retries
         self.retryTime = min(retries.within, (tier.timeout ?? .seconds(60)) / 2).nanoseconds
-        let (name, opened) = (tier.name, Wakeup())
-        self.opened = opened
+        let name = tier.name
         self.gate = GuardedService(
             host,
             isOutage: { ($0 as? CacheError)?.isTierOutage ?? false },
@@ -66,10 +61,7 @@ final class GuardedTier: Sendable {
                     "the \(name) tier is not used for a moment, because it or the lock service did not respond"
                 )
             },
-            onOutage: { error in
-                opened.wake(.signal)
-                onOutage(error)
-            }
+            onOutage: onOutage
         )
     }
 
@@ -110,10 +102,9 @@ final class GuardedTier: Sendable {
     ///
     /// - Parameter namespace: Returns a namespace to read.
     func watch(_ namespace: () -> String?) async {
-        while await !self.opened.wait().contains(.cancelled) {
-            while (try? await self.clock.sleep(for: Self.probeInterval)) != nil, self.circuit != .closed {
-                if let namespace = namespace() { _ = try? await self.probe { try await $0.read([], in: namespace) } }
-            }
+        await self.gate.watch {
+            guard let namespace = namespace() else { return }
+            _ = try await self.probe { try await $0.read([], in: namespace) }
         }
     }
 

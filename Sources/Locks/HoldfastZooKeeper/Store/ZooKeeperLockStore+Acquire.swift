@@ -13,7 +13,7 @@ extension ZooKeeperLockStore {
     ///
     /// A free lock takes one round trip, which creates the node and lists the queue. If the request has to wait,
     /// another round trip reads the holders. A request that does not wait takes one more, because it lists the queue
-    /// first. The first request for a new lock takes two more to create the parent nodes.
+    /// first. The first request for a new lock also has to create the lock's own node.
     ///
     /// Repeated calls for a request must use the same store object.
     ///
@@ -122,7 +122,10 @@ extension ZooKeeperLockStore {
         if isCrowded { try await self.checkNodeCount(at: parent, for: request, in: context) }
         guard request.contention == .fail else { return nil }
         let list = await context.reply(to: .children(of: parent))
-        guard list.code != .noNode else { return nil }
+        guard list.code != .noNode else {
+            try await self.createParents(of: parent, in: context)
+            return nil
+        }
         guard list.code == .ok else { throw list.code.error(to: "list \(parent)", at: self.address) }
         let view = QueueView(list.children, layout: self.configuration.layout)
         if let stranger = view.stranger { throw self.strangerError(stranger, at: parent) }
@@ -171,6 +174,8 @@ extension ZooKeeperLockStore {
 
     /// Creates the node of a lock and its missing parents.
     func createParents(of path: String, in context: CallContext) async throws {
+        // Each create passes through all servers, even if it fails, and the nodes above a lock usually exist.
+        if try await self.create([path], in: context) { return }
         var nodes: [String] = []
         // The search uses bytes, because a slash and a combining mark after it form one character.
         for index in path.utf8.indices.dropFirst() where path.utf8[index] == UInt8(ascii: "/") {
@@ -188,7 +193,7 @@ extension ZooKeeperLockStore {
 
     /// Creates a chain of nodes.
     ///
-    /// - Returns: Whether the last node exists. If not, the servers removed an empty one before it got a child.
+    /// - Returns: Whether the last node exists. If not, a parent is missing: the servers also remove empty ones.
     private func create(_ nodes: [String], in context: CallContext) async throws -> Bool {
         // The nodes are deleted from the last to the first.
         var created: [String] = []
@@ -206,7 +211,7 @@ extension ZooKeeperLockStore {
             case .ok, .nodeExists: continue
             // This user may not create the node, but it can exist. If it does not, the next create fails.
             case .noPermission where node != nodes.last: continue
-            case .noNode where node != nodes.first: return false
+            case .noNode: return false
             default: throw reply.code.error(to: "create \(node)", at: self.address)
             }
         }

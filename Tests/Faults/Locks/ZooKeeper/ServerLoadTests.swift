@@ -79,6 +79,22 @@ struct ServerLoadTests {
         }
     }
 
+    @Test func `a try of a new lock creates none of the nodes above it again`() async throws {
+        let server = try await ZooKeeperServer()
+        let store = try Fixture.store(server.hosts)
+        try await Fixture.running([store]) {
+            _ = try await store.acquire(Fixture.request("cache/prices/warm"))
+            let before = try #require(try server.number(after: "Received: ", in: "srvr"))
+            for number in 0..<100 {
+                var request = try Fixture.request("cache/prices/\(number)")
+                request.contention = .fail
+                try #require(try await store.acquire(request).token != nil)
+            }
+            // Two lists and two creates for each lock, later a watch of its node, and some heartbeats.
+            #expect(try #require(try server.number(after: "Received: ", in: "srvr")) - before < 600)
+        }
+    }
+
     @Test("concurrent checks with the leader share one call")
     func word() async throws {
         let server = try await ZooKeeperServer()

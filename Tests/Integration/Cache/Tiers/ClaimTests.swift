@@ -109,6 +109,7 @@ struct ClaimTests {
             switch service.claims?.location {
             case .lockService?: "lock"
             case .entries?: "entry"
+            case .entriesAndLocks?: "entry and lock"
             case .records?: "record"
             case nil: nil
             }

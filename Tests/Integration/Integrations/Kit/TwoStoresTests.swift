@@ -96,9 +96,54 @@ struct TwoStoresTests {
         "zookeeper://127.0.0.1:\(port)/\(path)?session=60s&tick=200ms&timeout=20s&sharing=no"
     }
 
-    @Test func `ZooKeeper has the locks and guards the loads, and Redis has the entries`() async throws {
+    /// Whether a process waits for a claim, which it marks with `!` after the token.
+    private func hasAwaitedClaim(in redis: RedisSandbox) throws -> Bool {
+        try redis.execute("KEYS", "*\(redis.prefix)*tea*").split(separator: "\n").contains {
+            try redis.execute("GETRANGE", String($0), "16", "17") == "!{"
+        }
+    }
+
+    @Test func `while ZooKeeper is silent, one process still loads a key for all`() async throws {
+        let proxy = try await FaultProxy(to: SharedServers.zooKeeper.value.port, isFramed: false)
+        let locks = self.url(ofZooKeeperAt: proxy.port)
+        let redis = try await RedisSandbox()
+        try await withHoldfast(url: locks, cachesURL: redis.url()) { first in
+            try await withHoldfast(url: locks, cachesURL: redis.url()) { second in
+                let (one, other) = (try self.prices(in: first.caches), try self.prices(in: second.caches))
+                proxy.hold()
+                defer { proxy.pass() }
+                let held = HeldLoad()
+                async let mine = one.value(for: "tea") { try await held.load() }
+                try await held.awaitBegin()
+                async let theirs = other.value(for: "tea") { 2 }
+                try await eventually { try self.hasAwaitedClaim(in: redis) || other.cached("tea") != nil }
+                held.release()
+                #expect(try await [mine, theirs] == [1, 1])
+                #expect(one.statistics().unlockedFills == 1)
+            }
+        }
+    }
+
+    @Test func `a load waits for a process that has only the lock in ZooKeeper`() async throws {
         let locks = try await self.url(ofZooKeeperAt: SharedServers.zooKeeper.value.port)
         let caches = try await RedisSandbox().url()
+        try await withHoldfast(url: locks, cachesURL: caches) { holdfast in
+            let prices = try self.prices(in: holdfast.caches)
+            let lease = try await holdfast.locks.acquire("cache/prices/tea")
+            async let price = prices.value(for: "tea") { 2 }
+            try await eventually { try await holdfast.locks.status(of: "cache/prices/tea").waiters.count == 1 }
+            #expect(prices.statistics().loads == 0)
+            try await withHoldfast(url: caches) { _ = try await self.prices(in: $0.caches).set(1, for: "tea") }
+            await lease.release()
+            #expect(try await price == 1)
+            try await eventually(within: .seconds(40)) { await prices.explain("tea").lock?.holders.isEmpty == true }
+        }
+    }
+
+    @Test func `ZooKeeper has the locks and guards the loads, and Redis has the entries`() async throws {
+        let locks = try await self.url(ofZooKeeperAt: SharedServers.zooKeeper.value.port)
+        let redis = try await RedisSandbox()
+        let caches = redis.url()
         try await withHoldfast(url: locks, cachesURL: caches) { first in
             try await withHoldfast(url: locks, cachesURL: caches) { second in
                 let (one, other) = (try self.prices(in: first.caches), try self.prices(in: second.caches))
@@ -106,9 +151,11 @@ struct TwoStoresTests {
                 async let mine = one.value(for: "tea") { try await held.load() }
                 try await held.awaitBegin()
                 async let theirs = other.value(for: "tea") { 2 }
-                try await eventually { try await second.locks.status(of: "cache/prices/tea").waiters.count == 1 }
+                #expect(try await second.locks.status(of: "cache/prices/tea").holders.count == 1)
+                try await eventually { try self.hasAwaitedClaim(in: redis) }
                 held.release()
                 #expect(try await [mine, theirs] == [1, 1])
+                try await eventually(within: .seconds(40)) { await other.explain("tea").lock?.holders.isEmpty == true }
                 try await eventually { first.caches.isListening && second.caches.isListening }
                 try await one.remove("tea")
                 try await eventually { other.cached("tea") == nil }
@@ -120,8 +167,11 @@ struct TwoStoresTests {
         let server = try await SharedServers.zooKeeper.value
         let proxy = try FaultProxy(to: server.port, isFramed: false)
         let path = SharedServers.uniqueName()
-        let caches = try await RedisSandbox().url()
-        try await withHoldfast(url: self.url(ofZooKeeperAt: proxy.port, path: path), cachesURL: caches) { first in
+        let redis = try await RedisSandbox()
+        let redisProxy = try FaultProxy(to: redis.server.port, isFramed: false)
+        let caches = redis.url()
+        let proxied = caches.replacing(":\(redis.server.port)?", with: ":\(redisProxy.port)?")
+        try await withHoldfast(url: self.url(ofZooKeeperAt: proxy.port, path: path), cachesURL: proxied) { first in
             try await withHoldfast(url: self.url(ofZooKeeperAt: server.port, path: path), cachesURL: caches) { second in
                 let one = try self.prices(in: first.caches, loadLease: .seconds(5))
                 let other = try self.prices(in: second.caches, loadLease: .seconds(5))
@@ -130,9 +180,11 @@ struct TwoStoresTests {
                 async let late = one.value(for: "tea") { try await held.load() }
                 try await held.awaitBegin()
                 proxy.hold()
+                redisProxy.hold()
                 #expect(try await other.value(for: "tea") { 2 } == 2)
                 #expect(try await second.locks.status(of: "report").holders.count == 1)
                 proxy.pass()
+                redisProxy.pass()
                 held.release()
                 _ = try await late
                 #expect(try await other.get("tea", consistency: .confirmed) == 2)

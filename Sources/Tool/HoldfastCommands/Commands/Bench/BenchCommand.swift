@@ -127,6 +127,11 @@ package struct BenchCommand: AsyncParsableCommand {
         guard self.scoped || !self.backgroundRelease else {
             throw CommandFailure(ExitStatus.configuration, message: "--background-release needs --scoped")
         }
+        if try self.storage.secondURL() != nil {
+            Output.note(
+                "bench measures only \(try self.storage.name()); name the store of the caches in --store to measure it"
+            )
+        }
         if case .cache(let workload) = self.workload { return try await self.measure(workload) }
         let url = try self.storage.url()
         if case .stampede = self.workload {

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Holdfast
 import HoldfastCache
 import HoldfastCore
 import HoldfastTestSupport
 import HoldfastTesting
+import Synchronization
 import Testing
 
 @Suite("Caches without their tier or lock service", .timeLimit(.minutes(15)))
@@ -108,6 +110,24 @@ struct SharedOutageTests {
             }
             #expect(shared.clock.now == start, "a load waited for the lock service")
             #expect(nodes[0].statistics.unlockedFills == 10)
+        }
+    }
+
+    @Test func `late answers of an overloaded lock store do not send it further loads`() throws {
+        try simulate { clock in
+            let store = ScriptedStore(clock: clock)
+            store.script.withLock { $0.beforeAcquire = { _ in try await clock.sleep(for: .milliseconds(1200)) } }
+            let locks = try LockService(store: store, clock: clock)
+            let caches = try CacheService(tier: MemoryCacheTier(clock: clock), locks: locks, clock: clock)
+            let cache = try caches.sharedCache("test", of: Int.self, keyedBy: Int.self)
+            try await withHoldfast(HoldfastService(locks: locks, caches: caches)) { _ in
+                #expect(try await cache.value(for: 1) { 1 } == 1)
+                try await clock.sleep(for: .milliseconds(500))
+                let start = clock.now
+                #expect(try await cache.value(for: 2) { 2 } == 2)
+                #expect(clock.now == start, "a load waited for the lock service")
+                #expect(cache.statistics().unlockedFills == 2)
+            }
         }
     }
 
