@@ -238,8 +238,9 @@ format: ## Format the sources in place
 
 bench: export HOLDFAST_STORE := $(value STORE)
 bench: command ## Measure the rates of the README: in memory, on SQLite, Redis and Redlock (STORE=URL for another store)
-	@.ci/bootstrap redis-server
+	@.ci/bootstrap redis-server postgresql
 	@python3 -B Benchmarks/headline.py .build/release/holdfast
+	@python3 -B Benchmarks/triggers.py .build/release/holdfast
 	@$(MAKE) --no-print-directory bench-cache
 
 bench-cache: ## Measure a service with each kind of cache beside one without; a part of `make bench` (BESIDE=another RowReader)

@@ -19,8 +19,7 @@ import threading
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from postgres import run
-from statements import private_server
+from statements import private_server, run
 
 ROWS = 1_000_000
 REPLICAS = 3

@@ -16,16 +16,32 @@ enum CacheSchema {
         ],
         functions: [
             PackageResources.entries_sql, PackageResources.upkeep_sql, PackageResources.messages_sql,
-            PackageResources.trigger_sql, PackageResources.feed_sql, PackageResources.claims_sql,
+            expanded(PackageResources.trigger_sql), expanded(PackageResources.feed_sql), PackageResources.claims_sql,
             PackageResources.tags_sql,
         ],
         mainTable: "cache_messages",
         hasLoggedTables: false,
-        ownDefects: PackageResources.collectors_sql
+        ownDefects: expanded(PackageResources.trigger_defects_sql)
     )
     /// Keeps a commit from waiting for the log, to which any statement writes when it prunes a page of the catalog.
     fileprivate static let withoutFlush = " WHERE pg_catalog.set_config('synchronous_commit', 'off', true) IS NOT NULL"
     static let unreadable = CacheError(.tierUnavailable, "a reply of the cache functions in PostgreSQL cannot be read")
+
+    /// The columns among which a collector finds the key with a kept plan; a query can have 64 more than a table.
+    private static let paddedColumns = 64
+
+    /// Fills in the queries that the files of the change feed share, and their long lists.
+    private static func expanded(_ file: [UInt8]) -> [UInt8] {
+        let key = PostgresScript.text(PackageResources.key_sql, for: "holdfast")
+        let text = String(decoding: file, as: UTF8.self).filling([
+            "@OUTDATED_COLLECTORS@": PostgresScript.text(PackageResources.outdated_collectors_sql, for: "holdfast"),
+            "@KEY OF TG_RELID@": key.filling(["@TABLE@": "TG_RELID"]),
+            "@KEY OF sender.tgrelid@": key.filling(["@TABLE@": "sender.tgrelid"]),
+            "@COLUMNS@": (1...Self.paddedColumns).map { "hf_column_\($0)" }.joined(separator: ", "),
+            "@PADDING@": repeatElement("0", count: Self.paddedColumns).joined(separator: ", "),
+        ])
+        return Array(text.utf8)
+    }
 }
 
 extension PostgresPool {

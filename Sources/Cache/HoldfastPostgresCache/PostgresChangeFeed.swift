@@ -23,15 +23,18 @@ import Synchronization
 ///   invalidated.
 /// - Triggers are added in steps of 100 ms, each of which waits 200 ms for open transactions. That delays writers.
 /// - A missing table is looked for five times a second, and one that was created anew is noticed within a second.
-/// - A table that lacks triggers for 5 s is reported as a failure, and each check invalidates its entries. The other
-///   tables are still followed.
+/// - A table whose triggers are missing or disabled for 5 s is reported as a failure, and each check invalidates its
+///   entries. The other tables are still followed.
+/// - Triggers remember where the key is. After a change of the key or a restore they look that up for each statement,
+///   until a program renews them within a minute. On PostgreSQL 13, call `unwatch_table` and `watch_table` instead.
 /// - `TRUNCATE`, and more than about 1,000 rows or 2,000 statements between two reads, are changes of whole tables.
-/// - A partition is named by its root. With `INHERITS`, a change concerns all tables that can share rows.
+/// - A partition is named by its root, and also by its own name if that is in `watching:`.
+/// - With `INHERITS`, a change concerns all tables that can share rows.
 /// - Without `watching:`, call `holdfast.watch_table` again after you add a partition or create a table anew.
 ///   `holdfast.unwatch_table` removes the triggers.
 /// - Call `watch_table` in the transaction that adds a foreign table as a partition or child: writes to it through the
 ///   parent fail until then. Such a parent is reported without rows, and only for statements of this database.
-/// - The feed does not notice `ALTER TABLE`, or changes for which triggers are off, as in logical replication. Without
+/// - The feed does not notice `ALTER TABLE`, or sessions that fire no triggers, as in logical replication. Without
 ///   `watching:`, it does not notice `DROP TABLE` either.
 ///
 /// ### Who reads
@@ -94,6 +97,30 @@ public struct PostgresChangeFeed: ChangeFeed, ResumableChangeFeed {
             throw CacheError(.tierUnavailable, self.pool.message(for: error), underlying: error)
         } catch {
             // Without the tables of caches, no table is watched.
+        }
+    }
+
+    /// Tells the feeds of all processes that any row of a table may have changed.
+    ///
+    /// - Parameter table: The table, written as in SQL.
+    /// - Returns: Whether the table exists and is watched.
+    /// - Throws: `CacheError` if the database cannot be used.
+    package func report(table: String) async throws -> Bool {
+        let schema = "\"\(self.pool.settings.schema)\""
+        let lookup = "SELECT pg_catalog.concat(pg_catalog.to_regclass(\(table.sqlLiteral))::pg_catalog.oid)"
+        return try await self.pool.reporting {
+            let identity = try await self.pool.run(PostgresStatement(lookup, usesPathOfRole: true), priority: .cache)
+            guard let oid = UInt32(identity.joined()) else { return false }
+            let senders =
+                "SELECT '' FROM pg_trigger WHERE tgrelid = \(oid) AND tgfoid = to_regproc('\(schema).cache_changed_v1')"
+            guard try await !self.pool.query(senders).isEmpty else { return false }
+            _ = try await self.pool.query(
+                """
+                INSERT INTO \(schema).cache_messages (topic, payload) SELECT 'changes', convert_to(relname, getdatabaseencoding())
+                FROM \(schema).cache_relatives_v1(\(oid)::regclass) AS part JOIN pg_class ON oid = part WHERE NOT relispartition
+                """
+            )
+            return true
         }
     }
 

@@ -66,6 +66,7 @@ final class PostgresChangeLog: ChangeLog {
         }
         for layout in layouts.subtracting(position.layouts) { batch.changes.insert(layout: layout) }
         for message in messages { batch.changes.insert(message: message) }
+        for table in self.tables { batch.changes.copyChangesOfRoot(to: table) }
         return batch
     }
 }
@@ -75,6 +76,17 @@ extension TableChanges {
     fileprivate mutating func insert(layout: String) {
         let fields = layout.parts(between: "\t", most: 2)
         if fields.count == 2 { self.insert(table: fields[1]) } else { self.mayBeIncomplete = true }
+    }
+
+    /// Repeats the changes of a partitioned table for a watched partition, whose entries can have tags with its own name.
+    fileprivate mutating func copyChangesOfRoot(to table: WatchedTable) {
+        guard let root = table.layout.parts(between: "\t", most: 2).last, let rows = self.tables[root] else { return }
+        let name = TableName.canonical(table.name)
+        guard root.lowercased() != name else { return }
+        switch rows {
+        case .unknown: self.insert(table: name)
+        case .ids(let ids): self.formUnion(TableChanges(table: name, rows: ids))
+        }
     }
 
     /// Adds the message of a trigger.

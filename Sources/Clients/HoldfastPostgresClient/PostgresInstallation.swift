@@ -37,7 +37,7 @@ package struct PostgresInstallation: Sendable {
     }
 
     /// Whether the functions are those of this version, or of a later one.
-    var hasFunctions: Bool { self.hasAllSteps && !self.defects.contains(where: \.needsDefinitions) }
+    package var hasFunctions: Bool { self.hasAllSteps && !self.defects.contains(where: \.needsDefinitions) }
 
     /// Whether `unsafe.sql` has found a function, of whichever part.
     var hasUnsafeFunction: Bool { self.rows.contains("unsafe") }

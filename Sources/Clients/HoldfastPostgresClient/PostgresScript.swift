@@ -91,9 +91,8 @@ package struct PostgresScript: Sendable {
             }
             return "IF '\(step.marker)' <> ALL (old_functions) THEN\n\(lines.joined(separator: "\n"))END IF;\n"
         }
-        let relations = Self.outline(of: self.steps.flatMap(\.files), for: schema).names(of: [
-            "TABLE", "SEQUENCE", "TYPE",
-        ])
+        let relations = Self.outline(of: self.steps.flatMap(\.files) + self.functions, for: schema)
+            .names(of: ["TABLE", "SEQUENCE", "TYPE", "DOMAIN"])
         let definitions = steps + self.functions.map { Self.text($0, for: schema) }
         return self.filled(PackageResources.install_sql, for: schema).filling([
             "@OPTIONAL@": "\(isOptional)",

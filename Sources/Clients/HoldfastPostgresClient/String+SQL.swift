@@ -43,7 +43,7 @@ extension String {
     }
 
     /// Replaces placeholders in their order, so a value can contain later ones.
-    func filling(_ values: KeyValuePairs<String, String>) -> String {
+    package func filling(_ values: KeyValuePairs<String, String>) -> String {
         values.reduce(self) { $0.parts(around: $1.key).joined(separator: $1.value) }
     }
 }

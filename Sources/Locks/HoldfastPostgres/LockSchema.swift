@@ -21,10 +21,11 @@ enum LockSchema {
             PackageResources.rules_sql, PackageResources.parse_sql, PackageResources.plain_sql,
             PackageResources.fence_sql, PackageResources.reads_sql, PackageResources.commands_sql,
             PackageResources.run_sql, PackageResources.queries_sql, PackageResources.jobs_sql,
-            PackageResources.completion_sql, PackageResources.compatibility_sql,
+            PackageResources.completion_sql, PackageResources.fence_statement_sql, PackageResources.compatibility_sql,
         ],
         mainTable: "lock_requests",
-        hasLoggedTables: true
+        hasLoggedTables: true,
+        ownDefects: PackageResources.fence_defects_sql
     )
 
     /// Returns the number in the names of the functions to call.

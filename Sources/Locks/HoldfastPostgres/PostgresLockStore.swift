@@ -22,8 +22,8 @@ import Synchronization
 ///
 /// ### The fence
 ///
-/// - `lease.fence` sends a `DO` statement, which `pg_stat_statements` lists anew for each grant unless its
-///   `track_utility` is off.
+/// - `lease.fence` and `fenceAndComplete` send an `INSERT` of no rows that calls a function. `pg_stat_statements` has one
+///   entry for all of them, without their contents.
 /// - A rollback to an earlier savepoint undoes the check. A read-only transaction cannot make it.
 /// - The token of a shared lock or a permit keeps that grant alone: compatible holders can still come.
 /// - At `REPEATABLE READ` and `SERIALIZABLE`, the check sees the lease as it was when the transaction began, and can

@@ -39,21 +39,17 @@ SET search_path = pg_catalog, pg_temp AS $$
 SELECT (1181050212::bigint << 32) + min(part::bigint) FROM holdfast.cache_relatives_v1(target) AS part
 $$;
 
--- Adds the collectors that the senders of one table lack. Without them, each change concerns the whole table.
+-- Adds the collectors that the senders of one table lack, and renews those with outdated arguments.
 CREATE OR REPLACE FUNCTION holdfast.cache_add_collectors_v2(target regclass) RETURNS void LANGUAGE plpgsql
-SET search_path = pg_catalog, pg_temp AS $$
+SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
     t record;
 BEGIN
-    FOR t IN
-        SELECT 'holdfast' || '_collect_' || event AS title, event, transition FROM (VALUES
-            ('insert', 'NEW TABLE AS new_rows'), ('delete', 'OLD TABLE AS old_rows'),
-            ('update', 'OLD TABLE AS old_rows NEW TABLE AS new_rows')
-        ) AS events (event, transition) JOIN pg_trigger ON tgrelid = target AND tgname = 'holdfast' || '_' || event
-        WHERE tgnargs > 0 AND NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = target AND tgname = 'holdfast' || '_collect_' || event)
-    LOOP
-        EXECUTE format('CREATE TRIGGER %I AFTER %s ON %s REFERENCING %s EXECUTE FUNCTION holdfast.cache_collect_v2()',
-            t.title, t.event, target, t.transition);
+    FOR t IN SELECT * FROM (
+@OUTDATED_COLLECTORS@
+    ) AS outdated WHERE relation = target::oid AND (NOT is_replaced OR has_table_privilege(target, 'TRIGGER')) LOOP
+        EXECUTE format('CREATE %s TRIGGER %I AFTER %s ON %s REFERENCING %s EXECUTE FUNCTION holdfast.cache_collect_v2(%s)',
+            CASE WHEN t.is_replaced THEN 'OR REPLACE' END, t.title, t.event, target, t.transition, array_to_string(t.arguments, ', '));
     END LOOP;
 EXCEPTION WHEN duplicate_object THEN
     -- Another session has added them meanwhile.
@@ -126,19 +122,33 @@ BEGIN
 END $$;
 
 -- A step of watch_table for a running feed. Writers wait behind it, so it is short and gives up soon.
--- Returns a digest of the relatives, since no trigger tells that one has gone, and after a tab the name of the table.
--- The digest is empty while triggers are missing.
+-- Returns a digest, and after a tab the name of the table. The digest is empty while triggers are missing. It changes when
+-- a relative has gone, and when a sender was disabled for a while, because no trigger tells of that.
 CREATE OR REPLACE FUNCTION holdfast.cache_watch_v1(target regclass) RETURNS text LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp SET lock_timeout = '200ms' AS $$
 DECLARE
     root text := E'\t' || (SELECT relname FROM pg_class WHERE oid = coalesce(pg_partition_root(target), target));
+    disabled regclass;
 BEGIN
-    -- Where only collectors are missing, the repair of the schema adds them.
+    -- Where only collectors are missing or outdated, the repair of the schema mends them.
     IF EXISTS (SELECT FROM holdfast.cache_missing_triggers_v2(target)) THEN
         IF NOT pg_try_advisory_xact_lock(holdfast.cache_watch_lock_v2(target)) THEN RETURN root; END IF;
         IF NOT holdfast.cache_add_triggers_v3(target, interval '100 ms') THEN RETURN root; END IF;
+    ELSE
+        SELECT tgrelid INTO disabled FROM holdfast.cache_relatives_v1(target) AS part JOIN pg_trigger ON tgrelid = part
+        WHERE tgfoid = 'holdfast.cache_changed_v1()'::regprocedure AND tgenabled IN ('D', 'R');
+        IF FOUND THEN
+            RAISE object_not_in_prerequisite_state
+                USING MESSAGE = format('its triggers are disabled; run ALTER TABLE %s ENABLE TRIGGER USER', disabled);
+        END IF;
     END IF;
-    RETURN concat(hash_array_extended(ARRAY(SELECT holdfast.cache_relatives_v1(target) ORDER BY 1), 0), root);
+    -- The row of a trigger that was disabled and enabled is newer than that of its dependency on the function.
+    RETURN concat(hash_array_extended(ARRAY(SELECT holdfast.cache_relatives_v1(target) ORDER BY 1) || ARRAY(
+        SELECT sender.xmin::text::oid FROM holdfast.cache_relatives_v1(target) AS part
+        JOIN pg_trigger AS sender ON tgrelid = part AND tgfoid = 'holdfast.cache_changed_v1()'::regprocedure
+        JOIN pg_depend AS creation ON classid = 'pg_trigger'::regclass AND objid = sender.oid AND refclassid = 'pg_proc'::regclass
+        WHERE sender.xmin <> creation.xmin ORDER BY 1
+    ), 0), root);
 END $$;
 
 -- Removes the triggers of watch_table.

@@ -83,6 +83,9 @@ BEGIN
                 CASE relkind WHEN 'c' THEN 'USAGE' WHEN 'S' THEN 'ALL' ELSE 'SELECT, INSERT, UPDATE, DELETE' END,
                 CASE WHEN relkind <> 'c' THEN 'SELECT' END
             FROM pg_class WHERE relnamespace = part_schema AND relname = ANY (@RELATIONS@) AND relname <> ALL (old_relations)
+            UNION ALL
+            SELECT 'DOMAIN ' || oid::regtype, 'USAGE', NULL FROM pg_type
+            WHERE typnamespace = part_schema AND typtype = 'd' AND typname = ANY (@RELATIONS@)
         LOOP
             IF part_owner IS NOT NULL THEN EXECUTE format('ALTER %s OWNER TO %s', part_object.title, part_owner); END IF;
             FOR part_user, part_rights IN

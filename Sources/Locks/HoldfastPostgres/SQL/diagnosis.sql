@@ -3,7 +3,7 @@
 WITH facts AS (
     SELECT
         (SELECT oid FROM pg_catalog.pg_namespace WHERE nspname = 'holdfast') AS schema,
-        '^(lock_(resources|requests|ended|signals|state)|(job|once|value)_records|cache_(entries|tags|messages|state|topics|sweeps|size))$'
+        '^(lock_(resources|requests|ended|signals|state|no_rows)|(job|once|value)_records|cache_(entries|tags|messages|state|topics|sweeps|size))$'
             AS own_tables,
         current_setting('synchronous_standby_names') AS standbys,
         current_setting('max_connections')::integer AS most_connections,

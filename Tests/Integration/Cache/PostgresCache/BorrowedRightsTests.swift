@@ -219,4 +219,32 @@ struct BorrowedRightsTests {
         let layouts = try await log.read(after: nil).position.layouts
         #expect(layouts.compactMap { $0.parts(between: "\t").last }.sorted() == ["absent", "product"])
     }
+
+    @Test func `a collector runs nothing from the search path of its writer`() async throws {
+        try await self.install()
+        let columns = (1...70).map { "c\($0) text" }.joined(separator: ", ")
+        let shadows = [Shadow.functions, .operators, .types].map { $0.statement(in: self.stranger) }
+        try await self.server.execute(
+            """
+            CREATE TABLE plain (id integer PRIMARY KEY);
+            CREATE TABLE altered (note text, id integer PRIMARY KEY);
+            CREATE TABLE wide (\(columns), id integer PRIMARY KEY);
+            CREATE TABLE words (word) AS SELECT DISTINCT (regexp_matches(lower(prosrc), '[a-z_][a-z0-9_]*|[-+*/<>=~&|]+', 'g'))[1]::name
+            FROM pg_proc WHERE proname = 'cache_collect_v2'; \(shadows.joined(separator: ";"))
+            """,
+            as: self.stranger
+        )
+        for table in ["plain", "altered", "wide"] {
+            try await self.server.execute("SELECT \(self.schema).watch_table('\(self.stranger).\(table)')")
+            try await self.server.execute(
+                """
+                SET search_path = \(self.stranger), pg_catalog; ALTER TABLE \(table) DROP IF EXISTS note;
+                INSERT INTO \(table) (id) VALUES (1); UPDATE \(table) SET id = 1; DELETE FROM \(table)
+                """,
+                as: self.stranger
+            )
+        }
+        let withKey = #"SELECT count(*) FROM \#(self.schema).cache_messages WHERE position('\x0031' IN payload) > 0"#
+        #expect(try await self.server.execute(withKey) == ["9"])
+    }
 }

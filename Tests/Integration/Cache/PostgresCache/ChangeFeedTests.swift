@@ -290,7 +290,7 @@ struct ChangeFeedTests {
     @Test func `a partition is watched with its root`() async throws {
         var changes = try await self.feed(watching: ["log_a"]).changes().makeAsyncIterator()
         try await self.execute("INSERT INTO log VALUES (E'a\\n')")
-        #expect(try await changes.next() == TableChanges(table: "log", rows: ["a\n"]))
+        #expect(try await changes.next()?.tables == ["log": .ids(["a\n"]), "log_a": .ids(["a\n"])])
     }
 
     @Test func `messages from the dump of another server are not reported again and again`() async throws {

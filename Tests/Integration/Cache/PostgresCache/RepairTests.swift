@@ -89,6 +89,8 @@ struct RepairTests {
 
     @Test(arguments: [
         ("CREATE OR REPLACE FUNCTION lock_durable_v2() RETURNS text LANGUAGE sql AS 'SELECT NULL'", "lock_durable_v2"),
+        ("DROP DOMAIN lock_in_transaction CASCADE", "lock_fence_v4"),
+        ("REVOKE ALL ON lock_no_rows FROM PUBLIC", "lock_no_rows"),
         ("DROP FUNCTION cache_weight_v2", "cache_weight_v2"),
         (#"ALTER FUNCTION "check" RESET search_path"#, "function check"),
         ("ALTER FUNCTION cache_collect_v2 SECURITY DEFINER", "cache_collect_v2"),
@@ -112,7 +114,10 @@ struct RepairTests {
         }
         let findings = try await self.findings()
         #expect(findings.map { $0.value.contains(name) && $0.advice?.contains("holdfast sql") == true } == [true])
-        #expect(findings.first?.severity == (damage.hasPrefix("DROP INDEX") ? .warning : .problem))
+        #expect(
+            findings.first?.severity
+                == (damage.hasPrefix("DROP INDEX") || damage.hasPrefix("REVOKE") ? .warning : .problem)
+        )
         try await self.repair()
         #expect(try await self.execute(indexes) == before)
     }
@@ -236,6 +241,6 @@ struct RepairTests {
                 WHERE pronamespace = '\(self.schema)'::regnamespace GROUP BY is_cache ORDER BY is_cache
                 """
         )
-        #expect(revisions == ["3 96d219bb", "4 285f78dd"])
+        #expect(revisions == ["4 f0bf73f1", "5 d8d182f7"])
     }
 }

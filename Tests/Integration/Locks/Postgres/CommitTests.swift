@@ -5,6 +5,7 @@ import HoldfastCore
 import HoldfastPostgres
 import HoldfastPostgresClient
 import HoldfastTestSupport
+import HoldfastTesting
 import PostgresTestSupport
 import Testing
 
@@ -246,5 +247,76 @@ final class CommitTests: Sendable {
             #expect(try await locks.jobs().map { $0.record.times.lastFailed == nil } == [end == "COMMIT"])
         }
         #expect(times.values[0] < times.values[1])
+    }
+
+    @Test(arguments: [false, true])
+    func `each protocol of drivers is refused only outside a transaction`(isInside: Bool) async throws {
+        let url = try await SharedServers.postgres.value.url().prefix { $0 != "?" }
+        let directory = try TemporaryDirectory.make(prefix: "fence")
+        defer { TemporaryDirectory.remove(directory) }
+        try await withLockService(store: self.store) { locks in
+            try await locks.withLock(self.name) { lease in
+                try await lease.fence { statement in
+                    let script = isInside ? "BEGIN;\n\(statement);\nCOMMIT;" : statement
+                    try TestServer.write(script, to: "\(directory)/script")
+                    let expected = isInside ? "processed: 1/1" : "void outside a transaction"
+                    let programs = try PostgresServer.programs()
+                    for mode in ["simple", "extended"] {
+                        try await ChildProcess.shell(
+                            "'\(programs)/pgbench' -n -t 1 -M \(mode) -f \(directory)/script \(url) 2>&1 | grep '\(expected)'"
+                        )
+                    }
+                }
+            }
+        }
+    }
+
+    @Test func `a fence can share one message with its BEGIN, and needs only the use of the schema`() async throws {
+        let server = try await SharedServers.postgres.value
+        let role = "fencer\(UInt32.random(in: 0 ... .max))"
+        try await server.addRole(role)
+        try await withLockService(store: self.store) { locks in
+            try await locks.withLock(self.name) { lease in
+                try await server.execute(#"GRANT USAGE ON SCHEMA "\#(self.store.pool.settings.schema)" TO \#(role)"#)
+                try await lease.fence { statement in
+                    let rows = try await server.execute("BEGIN; \(statement)", as: role)
+                    #expect(rows == [])
+                }
+            }
+        }
+    }
+
+    @Test func `all fences and completions are one entry of pg_stat_statements, without their contents`() async throws {
+        let server = try await PostgresServer(settings: ["fsync=off", "shared_preload_libraries=pg_stat_statements"])
+        try await server.execute("CREATE EXTENSION pg_stat_statements")
+        try await withLockService(store: PostgresLockStore(url: server.url())) { locks in
+            for name: Resource in ["secret/a", "secret/b", "secret/c"] {
+                _ = try await locks.once(name, keptFor: .seconds(600)) { lease in
+                    try await lease.fence { try await server.execute("BEGIN; \($0); COMMIT") }
+                    try await lease.fenceAndComplete { try await server.execute("BEGIN; \($0); COMMIT") }
+                }
+            }
+        }
+        let entries = """
+            SELECT concat(calls, ' ', strpos(query, encode('secret', 'hex'))) FROM pg_stat_statements
+            WHERE userid = 'postgres'::regrole AND query LIKE '%holdfast%'
+            """
+        #expect(try await server.execute(entries) == ["6 0"])
+    }
+
+    @Test func `a comment with a semicolon is no transaction`() async throws {
+        let session = try await SharedServers.postgres.value.session(as: PostgresServer.role)
+        defer { session.close() }
+        try await withLockService(store: self.store) { locks in
+            try await locks.withLock(self.name) { lease in
+                try await lease.fence { statement in
+                    for text in ["/* a;b */ \(statement)", "\(statement); -- it's traced"] {
+                        let error = await #expect(throws: (any Error).self) { try await session.send(text) }
+                        #expect(error.map { "\($0)".contains("void outside a transaction") } == true)
+                    }
+                    _ = try await session.send("SELECT '--'; /* a */ \(statement) /* b */")
+                }
+            }
+        }
     }
 }

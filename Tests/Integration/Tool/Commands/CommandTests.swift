@@ -53,6 +53,7 @@ struct CommandTests {
         "", "run", "elect", "acquire", "renew", "release", "ls", "show", "why", "graph", "watch", "revoke", "doctor",
         "monitoring", "monitoring export",
         "bench", "bench hit-ratio", "demo", "cache", "cache get", "cache set", "cache rm", "cache invalidate",
+        "cache invalidate-table",
         "cache ls", "cache stats", "cache explain", "cache warm",
     ])
     func `examples and lists in the help are not wrapped at 80 columns`(command: String) async throws {

@@ -55,7 +55,7 @@ final class FenceRun {
     /// The transactions whose check has passed.
     private(set) var passed: [Int] = []
     private(set) var violation: String?
-    /// The transaction that completes its work with its check, if any.
+    /// The transaction that completes its work with its check; `nil` for the SQL of 0.3.0, which can only check.
     var completer: Int?
 
     private let scenario: FenceScenario
@@ -192,9 +192,11 @@ final class FenceRun {
     // MARK: - The transactions
 
     private func checkStatement(of number: Int) -> String {
-        let grant = "'\(self.name)', \(self.token)"
-        guard number == self.completer else { return "SELECT \(self.schema).check(\(grant))" }
-        return "SELECT \(self.schema).lock_complete_v3(\(grant), 'record\t\(self.name)/done\t\(Self.lease)\towner', '')"
+        guard self.completer != nil else { return "SELECT \(self.schema).check('\(self.name)', \(self.token))" }
+        let command = number == self.completer ? "record\t\(self.name)/done\t\(Self.lease)\towner" : ""
+        let grant = "ARRAY[encode('\(self.name)', 'hex')], '{\(self.token)}'"
+        let call = "\(self.schema).lock_fence_v4('{0}', \(grant), encode('\(command)', 'hex'), '')"
+        return "INSERT INTO \(self.schema).lock_no_rows SELECT WHERE \(call)"
     }
 
     private func begin(_ number: Int, at level: String) async throws {

@@ -26,6 +26,7 @@ package struct CacheCommand: AsyncParsableCommand {
             """,
         subcommands: [
             CacheGetCommand.self, CacheSetCommand.self, CacheRemoveCommand.self, CacheInvalidateCommand.self,
+            CacheInvalidateTableCommand.self,
             CacheListCommand.self, CacheStatsCommand.self, CacheExplainCommand.self, CacheWarmCommand.self,
             CacheTrainCommand.self,
         ]
