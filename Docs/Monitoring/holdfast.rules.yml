@@ -218,7 +218,7 @@ groups:
           description: "They are kept until the program writes them again (retryDeadLetters) or gives them up (discardDeadLetters). Next step: look for the errors in the log of the program"
       - alert: HoldfastHealthCritical
         expr: |-
-          holdfast_health_failures{kind=~"deadLetters|renewalsUnanswered|storeUnsafe|workOutlivedLease"} > 0
+          holdfast_health_failures{kind=~"deadLetters|jobOverdue|renewalsUnanswered|storeUnsafe|workOutlivedLease"} > 0
         for: 30s
         labels:
           severity: critical

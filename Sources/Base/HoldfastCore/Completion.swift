@@ -48,7 +48,7 @@ extension OwnerID {
     package var isStandby: Bool { Self.standbySerials.contains(self.serial) }
 
     /// Whether the owner runs a scheduled job or waits to, so that its label is the time of the run.
-    fileprivate var isOfSchedule: Bool { self.label.map { Resource.isTime($0.utf8) } ?? false }
+    package var isOfSchedule: Bool { self.label.map { Resource.isTime($0.utf8) } ?? false }
 
     /// Returns whether the owner waits only to take over from a leader, or from a holder that runs the same job.
     fileprivate func standsBy(behind holder: Holder?) -> Bool {

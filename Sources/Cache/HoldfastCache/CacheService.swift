@@ -709,6 +709,7 @@ public func withCacheService<Result: Sendable>(
         do {
             result = try await body(service)
         } catch {
+            service.responder?.noteEnd(by: error)
             service.stopRequest.wake(.failed)
             try? await group.next()
             throw error

@@ -174,7 +174,10 @@ public final class HoldfastService: Sendable {
         let failure = await self.firstFailure()
         if failure?.isPassing != true {
             // The parts find a refusal themselves, and only they know whether it ends them.
-            await self.waitBriefly { self.hasEnded || self.failure != nil || failure == nil && self.jobs.haveTried }
+            await self.waitBriefly {
+                let haveTried = self.jobs.haveTried && self.caches.responder?.isStarting != true
+                return self.hasEnded || self.failure != nil || failure == nil && haveTried
+            }
         }
         self.state.withLock { $0.hasStarted = true }
     }
@@ -281,6 +284,7 @@ public final class HoldfastService: Sendable {
 
     private func fail(_ error: any Error) {
         self.state.withLock { $0.failure = $0.failure ?? error }
+        self.caches.responder?.noteEnd(by: error)
         self.stopRequest.wake(.stopped)
     }
 
@@ -346,6 +350,7 @@ public func withHoldfast<Result>(
     } catch {
         // After a failure, the error of the work only says that the service has stopped.
         let cause = service.failure ?? error
+        service.caches.responder?.noteEnd(by: cause)
         await service.shutDown()
         throw cause
     }

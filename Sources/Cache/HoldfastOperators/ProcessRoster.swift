@@ -42,11 +42,16 @@ struct ProcessRoster: Sendable {
         let ids = Set(expected.map(\.id))
         self.members = self.members.filter { ids.contains($0.key) }
         status.processes = running.compactMap { self.members[$0.id]?.report }
-        status.lockServers = reports.filter { $0.ended == true && $0.hasLockFailures }
+        status.endedOrServing = reports.filter { $0.ended == true }
         status.isCollecting = isCollecting
         guard !isCollecting else { return }
-        let restarts = Restarts(of: expected.filter { $0.age >= longestSilence }, beside: running)
-        status.silent = restarts.unreplaced
+        let ended = reports.filter(\.isFinal)
+        let restarts = Restarts(
+            of: expected.filter { $0.age >= longestSilence } + ended.filter(\.endsInFailure),
+            beside: running + ended.filter { !$0.endsInFailure }
+        )
+        status.silent = restarts.unreplaced.filter { !$0.isFinal }
+        status.failed = restarts.unreplaced.filter { $0.error != nil }
         status.crashLoops = restarts.loops
     }
 

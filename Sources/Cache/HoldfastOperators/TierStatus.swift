@@ -10,10 +10,12 @@ package struct TierStatus: Sendable {
     package var processes: [ProcessReport]
     /// The last reports of the processes that have stopped answering.
     package var silent: [ProcessReport] = []
+    /// The final reports of the processes that an error has ended, and that have no successor.
+    package var failed: [ProcessReport] = []
     /// The programs that crash again and again.
     package var crashLoops: [CrashLoop] = []
-    /// The reports of servers, and of processes that have just ended, whose locks have had failures lately.
-    package var lockServers: [ProcessReport] = []
+    /// The reports of servers, and the final reports of processes.
+    package var endedOrServing: [ProcessReport] = []
     /// Whether a process has not answered yet, and may still do so.
     package var isCollecting = false
     /// Why a server takes no writes, or does not answer.

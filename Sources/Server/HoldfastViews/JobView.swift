@@ -26,7 +26,7 @@ package enum JobView {
                 run?.owner?.process.name, Self.text(record.lastSuccess.map { Int64($0) }),
                 job.pause == nil ? Self.text(job.next) : "paused",
                 job.isOverdue ? DurationText.short(.seconds(job.lateness)) : "no",
-                "\(job.openTimes.count + record.times.unlisted)", record.schedule, run?.error ?? "",
+                "\(job.openCount)", record.schedule, run?.error ?? "",
             ]
             table.append(cells.map { $0 ?? "-" })
         }
@@ -40,14 +40,23 @@ package enum JobView {
         }
     }
 
-    /// Lines with the latest open times of a job, and a line that counts the others.
+    /// Lines with the latest open times of a job, singly if they fit and otherwise as ranges, and a count of the others.
     package static func openNotes(of job: JobStatus, limit: Int) -> [String] {
-        let more = max(0, job.openTimes.count - limit) + job.record.times.unlisted
-        return (more > 0 ? ["'\(job.name.name)' has \(more) earlier open times"] : [])
-            + job.openTimes.suffix(limit).map {
-                "'\(job.name.name)' is open for \(Self.text($0.time) ?? ""): \($0.reason.rawValue)"
-                    + ($0.error.map { ", \($0)" } ?? "")
-            }
+        func line(_ times: String?, reason: JobEvent.Outcome, error: String?) -> String {
+            "'\(job.name.name)' is open for \(times ?? ""): \(reason.rawValue)" + (error.map { ", \($0)" } ?? "")
+        }
+        let listed = job.openTimes
+        if listed.count == job.openCount, listed.count <= limit {
+            return listed.map { line(Self.text($0.time), reason: $0.reason, error: $0.error) }
+        }
+        let ranges = job.openRanges.suffix(limit)
+        let more = ranges.reduce(job.openCount) { $0 - $1.count }
+        let lines = ranges.map { range in
+            let first = Self.text(range.times.lowerBound) ?? ""
+            let times = "\(range.count) times from \(first) to \(Self.text(range.times.upperBound) ?? "")"
+            return line(range.count == 1 ? first : times, reason: range.reason, error: range.error)
+        }
+        return (more > 0 ? ["'\(job.name.name)' has \(more) earlier open times"] : []) + lines
     }
 
     /// The numbers of schedules and the first of them, failed and overdue ones first.
@@ -85,8 +94,8 @@ package enum JobView {
     }
 
     /// The result of a dismissal as JSON.
-    package static func json(dismissed count: Int, of name: Resource) -> JSONValue {
-        .object(["name": .string(name.name), "dismissed": .integer(Int64(count))])
+    package static func json(dismissed count: Int, for time: Int64?, of name: Resource) -> JSONValue {
+        .object(["name": .string(name.name), "dismissed": .integer(Int64(count)), "time": .optional(Self.text(time))])
     }
 
     /// The result of a pause or a resume as JSON.
@@ -130,7 +139,7 @@ package enum JobView {
             "at_most_s": StatusView.seconds(record.atMost.map { .seconds($0) }),
             "failed_time": .optional(Self.text(record.times.lastFailed)),
             "open_times": .array(open),
-            "unlisted_open_times": .integer(Int64(record.times.unlisted)),
+            "unlisted_open_times": .integer(Int64(job.openCount - open.count)),
             "makes_up": .bool(record.makesUp),
             "paused": pause ?? .null,
         ]

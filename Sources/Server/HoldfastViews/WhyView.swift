@@ -130,9 +130,10 @@ package struct WhyView: Sendable {
         if !self.deadlocks.isEmpty {
             return self.deadlocks.map { deadlock in
                 let victim = deadlock.victim.waiter.owner?.description ?? "one of them"
+                let lock = ShellText.quoted((deadlock.cycle.first?.from.resource ?? self.name).name)
                 return "Deadlock, these wait for each other: \(TerminalText.escaped(deadlock.description)). "
                     + "Deadlock detection ends the request of \(TerminalText.escaped(victim)); if it is off, "
-                    + "ask one of them to release its lock: holdfast revoke NAME"
+                    + "ask one of them to release its lock: holdfast revoke \(lock)"
             }
         }
         let roots = steps.filter { $0.waits.isEmpty && !$0.isRepeated }
@@ -155,6 +156,11 @@ package struct WhyView: Sendable {
             if hasEnded {
                 return "Its process, \(Self.process(of: root.holder)), has ended\(end). If no script renews it with "
                     + "`holdfast renew`, free it: \(revoke) --force"
+            }
+            // A run of a job ignores `revoke`.
+            if owner.isStandby, owner.isOfSchedule {
+                let cancel = "holdfast jobs --cancel \(ShellText.quoted(root.resource.name))"
+                return "Blocked by a run of that job in \(Self.process(of: root.holder)). To end the run: \(cancel)"
             }
             return "Blocked by \(Self.process(of: root.holder))\(end). To ask it to release the lock: \(revoke)"
         }

@@ -27,7 +27,10 @@ package struct DoctorCommand<Storage: StoreSource>: StoreCommand {
         )
     }
 
-    @Flag(name: .long, help: "Wait up to 15 s for all processes, and exit with 0 only if the verdict is well.")
+    @Flag(
+        name: .long,
+        help: "Wait up to 15 s for all processes, list problems first, and exit with 0 only if the verdict is well."
+    )
     var health = false
     /// The store.
     @OptionGroup package var storage: Storage
@@ -63,7 +66,9 @@ package struct DoctorCommand<Storage: StoreSource>: StoreCommand {
             return try self.output.writeJSON(findings.map(Self.json))
         }
         let style = TerminalStyle.forOutput()
-        for finding in findings {
+        let ranks: [(Finding) -> Bool] = [{ $0.severity == .problem }, { $0.name == "health" }, { $0.severity != .ok }]
+        func rank(of finding: Finding) -> Int { ranks.firstIndex { $0(finding) } ?? ranks.count }
+        for finding in self.health ? findings.sorted(by: { rank(of: $0) < rank(of: $1) }) : findings {
             let value = TerminalText.escaped(finding.value)
             try Output.line(
                 "\(Self.label(finding.severity, style: style))  \(TerminalText.escaped(finding.name)): \(value)"

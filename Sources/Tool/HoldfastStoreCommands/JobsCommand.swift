@@ -23,23 +23,24 @@ package struct JobsCommand<Storage: StoreSource>: StoreCommand {
                   holdfast jobs --format json | jq -r '.[] | select(.overdue) | .name'
                   holdfast jobs --retry shop/report --wait
                   holdfast jobs --run shop/invoices --for 2027-04-30T22:00:00Z
+                  holdfast jobs --catch-up shop/invoices
                   holdfast jobs --dismiss shop/invoices --for 2027-03-31T22:00:00Z
                   holdfast jobs --pause shop/report --reason "the bank is down"
                   holdfast jobs --forget old-report
 
-                Times are in UTC. A job is overdue from a minute after a time until it succeeds. Its run may take until \
+                Times are in UTC unless they have an offset. A job is overdue from a minute after a time until it succeeds. Its run may take until \
                 its atMost, or else an hour if the next time is not missed. A schedule is listed until seven days after the \
-                next time that a process has recorded.
+                next time that a process has recorded, or for a year if it has retries or a missedWindow.
 
-                A time that has failed or was missed is open until it succeeds or you dismiss it. A job lists \
-                \(TimeAccount.limit) and counts further ones. Name one job to see all of them.
+                A time that has failed or was missed is open until it succeeds or you dismiss it. Name one job to \
+                see all of them. --catch-up waits for each run, and stops at the first that does not succeed.
 
                 --run and --retry return when one process has begun the run. They exit with 69 if none does within 12 s, with \
                 75 if the job is running, and otherwise with 1 if it may have begun and, after --wait, has not succeeded.
 
                 Outcomes:
                   running      a process holds the lock and runs the job
-                  succeeded    the job returned
+                  succeeded    the job returned and was not cancelled, or it committed its completion
                   failed       it threw an error, was cancelled, or its process died in three attempts
                   timedOut     it reached its time limit
                   interrupted  its process stopped or died; the next one restarts the run
@@ -56,6 +57,8 @@ package struct JobsCommand<Storage: StoreSource>: StoreCommand {
         help: ArgumentHelp("Run a job again for an open time, by default the last that has failed.", valueName: "name")
     )
     var retry: String?
+    @Option(name: .long, help: ArgumentHelp("Run all open times of a job, the oldest first.", valueName: "name"))
+    var catchUp: String?
     @Option(name: .long, help: ArgumentHelp("Close the open times of a job without a run.", valueName: "name"))
     var dismiss: String?
     @Option(
@@ -98,9 +101,12 @@ package struct JobsCommand<Storage: StoreSource>: StoreCommand {
 
     /// Checks that the options fit together.
     package func validate() throws {
-        let changes = [self.runNow, self.retry, self.dismiss, self.cancel, self.pause, self.resume].compactMap(\.self)
+        let changes = [self.runNow, self.retry, self.catchUp, self.dismiss, self.cancel, self.pause, self.resume]
+            .compactMap(\.self)
         guard changes.count + (self.forget == nil ? 0 : 1) <= 1 else {
-            throw ValidationError("choose one of --run, --retry, --dismiss, --cancel, --pause, --resume and --forget")
+            throw ValidationError(
+                "choose one of --run, --retry, --catch-up, --dismiss, --cancel, --pause, --resume and --forget"
+            )
         }
         if self.time != nil, self.runNow ?? self.retry ?? self.dismiss == nil {
             throw ValidationError("--for needs --run, --retry or --dismiss")
@@ -118,7 +124,10 @@ package struct JobsCommand<Storage: StoreSource>: StoreCommand {
     /// Lists the schedules, or changes one.
     package func run() async throws {
         do {
-            if let name = self.runNow ?? self.retry { return try await self.request(Resource(shown: name)) }
+            if let name = self.runNow ?? self.retry {
+                return try await self.request(Resource(shown: name), for: self.time)
+            }
+            if let name = self.catchUp { return try await self.catchUp(Resource(shown: name)) }
             if let name = self.pause ?? self.resume { return try await self.setPause(of: Resource(shown: name)) }
             if let name = self.dismiss { return try await self.dismiss(Resource(shown: name)) }
             if let name = self.cancel { return try await self.cancel(Resource(shown: name)) }
@@ -145,23 +154,44 @@ package struct JobsCommand<Storage: StoreSource>: StoreCommand {
             let which = self.pattern == "*" ? "" : " with such a name"
             if jobs.isEmpty { return Output.note("no schedules\(which) are recorded in \(try self.storage.name())") }
             for line in JobView.table(jobs).lines(style: TerminalStyle.forOutput()) { try Output.line(line) }
-            let open = jobs.flatMap { JobView.openNotes(of: $0, limit: jobs.count == 1 ? TimeAccount.limit : 3) }
+            let open = jobs.flatMap { JobView.openNotes(of: $0, limit: jobs.count == 1 ? .max : 3) }
             for line in open { try Output.line(TerminalText.escaped(line)) }
             for note in jobs.compactMap(JobView.pauseNote) { Output.note(TerminalText.escaped(note)) }
         case .json, .jsonl: try self.output.writeJSON(jobs.map(JobView.json))
         }
     }
 
-    private func request(_ name: Resource) async throws {
-        let isRetry = self.retry != nil
+    /// Runs the times that are open now; a frequent job can miss further ones meanwhile.
+    private func catchUp(_ name: Resource) async throws {
+        let end = WallClock.sinceEpoch.components.seconds
+        var start: Int64 = 0
+        while let time = try await self.control(name, work: { [start] in try await $0.firstOpenTime(from: start) }),
+            time <= end
+        {
+            // A run of the schedule can come in between.
+            try await RetrySchedule(base: .seconds(2), cap: .seconds(2)).retrying(
+                attempts: 30,
+                while: { ($0 as? JobControl.Refusal)?.reason == .busy },
+                sleep: { try await Task.sleep(for: $0) },
+                { try await self.request(name, for: time) }
+            )
+            start = time + 1
+        }
+        if start == 0 { Output.note(TerminalText.escaped("'\(name.name)' has no open time that its record can name")) }
+    }
+
+    private func request(_ name: Resource, for time: Int64?) async throws {
+        let isRetry = self.runNow == nil
         let change = AuditedChange(isRetry ? .jobRetry : .jobRun, of: name.name, details: [self.details])
         let taken = try await self.audit.recording(change) {
-            try await self.control(name) { try await $0.run(isRetry: isRetry, for: self.time, isForced: self.force) }
+            try await self.control(name) { try await $0.run(isRetry: isRetry, for: time, isForced: self.force) }
         } results: { request in
             ["time": JobView.text(request.time) ?? ""]
         }
         let subject = "the run of '\(name.name)' for \(JobView.text(taken.time) ?? "")"
-        guard self.wait else { return try self.print("\(subject) has begun", or: JobView.json(taken, of: name)) }
+        guard self.wait || self.catchUp != nil else {
+            return try self.print("\(subject) has begun", or: JobView.json(taken, of: name))
+        }
         Output.note(TerminalText.escaped("\(subject) has begun"))
         let ended = try await self.control(name) { try await $0.awaitOutcome(of: taken) }
         try self.print(ended.outcome?.rawValue ?? "", or: JobView.json(ended, of: name))
@@ -188,9 +218,14 @@ package struct JobsCommand<Storage: StoreSource>: StoreCommand {
     private func dismiss(_ name: Resource) async throws {
         let count = try await self.audit.recording(AuditedChange(.jobDismiss, of: name.name, details: [self.details])) {
             try await self.control(name) { try await $0.dismiss(self.time) }
+        } results: { count in
+            ["dismissed": "\(count)"]
         }
         let text = "dismissed \(count) open time\(count == 1 ? "" : "s") of '\(name.name)'"
-        try self.print(text, or: JobView.json(dismissed: count, of: name))
+        try self.print(
+            text + (JobView.text(self.time).map { ": \($0)" } ?? ""),
+            or: JobView.json(dismissed: count, for: self.time, of: name)
+        )
     }
 
     private func cancel(_ name: Resource) async throws {

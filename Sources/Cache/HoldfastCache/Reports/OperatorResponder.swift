@@ -2,11 +2,12 @@
 
 import Holdfast
 import HoldfastCore
+import HoldfastSystem
 import Synchronization
 
 /// Answers the requests of operators for a cache service; see ``ReportExchange``.
 ///
-/// It reports at a slow pace, and at a fast one while an operator watches. On a tier of the user's own it sleeps until the
+/// It reports at its start, then at a slow pace, and at a fast one while an operator watches. On a tier of the user's own it sleeps until the
 /// bus announces a request, because such a tier gets no calls that nobody has asked for.
 final class OperatorResponder: Sendable {
     /// What the responder remembers while an operator watches.
@@ -27,10 +28,10 @@ final class OperatorResponder: Sendable {
 
     /// The shortest time between two looks at the tier, however many operators ask.
     private static let shortestPause: Duration = .milliseconds(100)
-    /// The time before the first report, which spares a short program all calls.
-    private static let firstPause: Duration = .seconds(1)
     /// How long an error counts if no later attempt succeeds.
     private static let errorTTL: Duration = .seconds(60)
+    /// The TTL of a final report that nobody needs.
+    private static let removal: Duration = .milliseconds(1)
     /// How often a profile is written while that fails: once a second, for about as long as the operator waits.
     private static let profileAttempts = 17
 
@@ -39,7 +40,9 @@ final class OperatorResponder: Sendable {
     private let clock: CacheClock
     private let wake = Wakeup()
     private let slot = ReportSlot()
-    private let watchedUntil = Atomic(Int64.min)
+    private let hasTried = Atomic(false)
+    /// The type of the error that ends the program.
+    private let finalError = Mutex<String?>(nil)
     private let failure = Mutex<Failure?>(nil)
 
     /// Creates a responder; `nil` if the tier must get no records.
@@ -51,6 +54,15 @@ final class OperatorResponder: Sendable {
     /// Why operators get no answer; `nil` if they do, or if none has asked lately.
     var error: (any Error)? { self.failure.withLock { $0 }.flatMap { self.clock.now < $0.until ? $0.error : nil } }
 
+    /// Whether the first report is still on its way; operators would not notice a crash before it.
+    var isStarting: Bool { self.exchange.isKnownToCommands && !self.hasTried.load(ordering: .relaxed) }
+
+    /// Notes that the service stops because of an error; a cancellation is an orderly end.
+    func noteEnd(by error: any Error) {
+        guard !(error is CancellationError), !Task.isCancelled else { return }
+        self.finalError.withLock { $0 = $0 ?? ErrorLabel.of(error) }
+    }
+
     /// Looks for requests, because an operator has announced one.
     func requestWasAnnounced() { self.wake.wake(.signal) }
 
@@ -58,7 +70,8 @@ final class OperatorResponder: Sendable {
     func run(for service: CacheService) async {
         await withDiscardingTaskGroup { group in
             var session = Session()
-            var next = self.unaskedLook(after: Self.firstPause)
+            var next: Int64?
+            if self.exchange.isKnownToCommands { self.wake.wake(.timer) }
             while case let reasons = await service.timers.wait(for: self.wake, until: next.take()),
                 !reasons.contains(.cancelled)
             {
@@ -72,20 +85,17 @@ final class OperatorResponder: Sendable {
                     // An outage that no operator waits for is the concern of `CachePart.tier`.
                     if isAsked || (error as? CacheError)?.code != .tierUnavailable { self.record(error) }
                 }
+                self.hasTried.store(true, ordering: .relaxed)
                 if self.clock.now < session.end {
                     next = self.clock.now.after(ReportExchange.reportInterval)
                 } else {
                     if session.reportedAt != nil { for cache in service.caches { cache.endHotKeys() } }
                     session = Session()
-                    next = self.unaskedLook(after: ReportExchange.idleInterval)
+                    next = self.exchange.isKnownToCommands ? self.clock.now.after(ReportExchange.idleInterval) : nil
                 }
                 try? await self.clock.sleep(for: Self.shortestPause)
             }
         }
-    }
-
-    private func unaskedLook(after pause: Duration) -> Int64? {
-        self.exchange.isKnownToCommands ? self.clock.now.after(pause) : nil
     }
 
     private func respond(
@@ -96,7 +106,8 @@ final class OperatorResponder: Sendable {
         guard let requests = try await self.exchange.requests() else {
             session.end = 0
             if self.exchange.isKnownToCommands { return try await self.store(service.reportForOperators(id: self.id)) }
-            return try await self.storeFarewell(of: service)
+            guard self.slot.last.hasReport else { return }
+            return try await self.store(self.finalReport(of: service), for: Self.removal)
         }
         let now = self.clock.now
         session.end = now.after(ReportExchange.watchTTL)
@@ -119,37 +130,44 @@ final class OperatorResponder: Sendable {
         session.reportedAt = now
         report.caches = caches
         try await self.store(report)
-        self.watchedUntil.store(session.end, ordering: .relaxed)
     }
 
-    private func store(_ report: ProcessReport) async throws {
+    private var uptime: Double { Duration.nanoseconds(self.clock.now).inSeconds }
+
+    private func store(_ report: ProcessReport, for ttl: Duration = ReportExchange.reportTTL) async throws {
         var report = report
-        report.uptime = Duration.nanoseconds(self.clock.now).inSeconds
-        try await self.exchange.store(report, in: self.slot, for: ReportExchange.reportTTL)
+        report.uptime = self.uptime
+        report.hasTerminal = isatty(STDIN_FILENO) == 1
+        try await self.exchange.store(report, in: self.slot, for: ttl)
     }
 
     /// Tells operators that the process shuts down, so that its silence is no problem.
+    ///
+    /// The final report stays only if it tells of a failure, or may end the silence of a predecessor.
     func signOff(_ service: CacheService) async {
         self.slot.close()
-        // A tier that is down would delay the shutdown. Without the farewell, operators report the silence.
-        guard service.tier?.isDown != true else { return }
-        try? await self.storeFarewell(of: service)
+        let last = self.finalReport(of: service)
+        let hasFailures = last.endsInFailure || last.incidents?.isEmpty == false
+        // A tier that is down would delay the shutdown. Without the final report, operators name the silence.
+        guard service.tier?.isDown != true, self.slot.last.hasReport || hasFailures && self.isStarting else { return }
+        var isNeeded = hasFailures
+        if !isNeeded {
+            do { isNeeded = try await self.exchange.reports().contains(where: last.maySucceed) } catch {
+                guard (error as? CacheError)?.isTierOutage != true else { return }
+            }
+        }
+        try? await self.store(last, for: isNeeded ? ReportExchange.reportTTL : Self.removal)
     }
 
-    /// Replaces the report, if there is one, by one that only names the incidents of locks.
-    private func storeFarewell(of service: CacheService) async throws {
-        guard self.slot.last.hasReport else { return }
+    private func finalReport(of service: CacheService) -> ProcessReport {
         var last = service.reportForOperators(id: self.id)
-        last.caches = []
+        last.calls = last.calls?.filter(\.value.endsInFailure)
+        last.caches.removeAll { !$0.allCalls.values.contains(where: \.endsInFailure) }
         last.failing = []
-        last.calls = nil
         last.ended = true
-        let isWatched = self.clock.now < self.watchedUntil.load(ordering: .relaxed)
-        try await self.exchange.store(
-            last,
-            in: self.slot,
-            for: isWatched ? ReportExchange.lastReportTTL : .milliseconds(1)
-        )
+        last.uptime = self.uptime
+        last.error = self.finalError.withLock { $0 }
+        return last
     }
 
     private func profile(_ service: CacheService, for request: ReportExchange.ProfileRequest) async {

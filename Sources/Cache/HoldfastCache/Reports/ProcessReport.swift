@@ -29,6 +29,13 @@ package struct ProcessReport: Codable, Sendable {
         package var hot: [HotKey] = []
         /// The most recent dead letters.
         package var letters: [Letter] = []
+
+        /// Its loads and its other kinds of calls.
+        package var allCalls: [String: RecentCalls] {
+            var kinds = self.calls ?? [:]
+            kinds[CallKind.load.name] = self.recent
+            return kinds
+        }
     }
 
     package struct HotKey: Codable, Sendable {
@@ -43,7 +50,7 @@ package struct ProcessReport: Codable, Sendable {
     }
 
     private enum CodingKeys: CodingKey {
-        case id, name, listening, failing, caches, omitted, incidents, calls, ended, uptime
+        case id, name, listening, failing, caches, omitted, incidents, calls, ended, uptime, error, hasTerminal
     }
 
     /// The most hot keys of a cache.
@@ -54,7 +61,7 @@ package struct ProcessReport: Codable, Sendable {
     /// A random string for each start of a cache service.
     package let id: String
     /// The process, as `program[pid]@host`.
-    package let name: String
+    package var name: String
     /// Whether the process receives messages of a bus.
     package let listening: Bool
     /// The parts of the service that do not work.
@@ -71,6 +78,10 @@ package struct ProcessReport: Codable, Sendable {
     package var ended: Bool?
     /// The seconds for which its cache service had run; `nil` from earlier versions.
     package var uptime: Double?
+    /// The type of the error that has ended the process.
+    package var error: String?
+    /// Whether its input is a terminal.
+    package var hasTerminal: Bool?
     /// The figures of each cache five to ten minutes ago, if the operator has watched for so long.
     package var earlier: [String: CacheFigures] = [:]
     /// How long ago the report was stored, by the clock of the tier.
@@ -82,9 +93,9 @@ package struct ProcessReport: Codable, Sendable {
     /// Returns the program in the name of a process.
     package static func program(of process: String) -> String { String(process.prefix { $0 != "[" }) }
 
-    /// Whether something has gone wrong with its locks lately.
+    /// Whether calls of its locks have failed lately, or wait.
     package var hasLockFailures: Bool {
-        self.incidents?.isEmpty == false || self.calls?.values.contains { $0.troubled > 0 } == true
+        self.incidents?.isEmpty == false || self.calls?.values.contains(where: \.isNotable) == true
     }
 
     /// Leaves out the keys, or else a quarter of the caches.

@@ -157,8 +157,11 @@ package struct ReportExchange: Sendable {
         if let key = last.key, let version = last.version { return (key, version) }
         let keys = [last.key].compactMap(\.self) + Self.reportKeys.shuffled().prefix(Self.probes)
         let entries = try await self.read(keys, ofAtMost: Self.largestReport)
-        return zip(keys, entries).first { $1.payload == nil || (Self.decoded($1) as ProcessReport?)?.id == process }
-            .map { ($0, $1.version) }
+        let slots = zip(keys, entries)
+        let free = slots.first { $1.payload == nil || (Self.decoded($1) as ProcessReport?)?.id == process }
+        // A program that keeps failing can fill all slots; no running process has a report of that age.
+        let oldest = slots.filter { $1.age > Self.discoveryTime }.max { $0.1.age < $1.1.age }
+        return (free ?? oldest).map { ($0, $1.version) }
     }
 
     /// Stores the profile of a process.

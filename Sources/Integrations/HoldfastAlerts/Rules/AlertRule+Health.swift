@@ -3,15 +3,22 @@
 extension AlertRule {
     /// The rules that follow the verdict on health of `holdfast serve`, with one alert for each problem.
     ///
-    /// They leave out the kinds that the server judges by rules of their own, such as ``storeDown``, ``holderBlocks`` and
-    /// ``jobNotRun``, and the trends of caches.
+    /// They leave out the kinds that the server judges by rules of their own, such as ``storeDown`` and ``holderBlocks``,
+    /// and the trends of caches. A job that no process runs is left to ``jobNotRun``.
     public static let health = [Self.healthCritical, Self.healthProblem, Self.failuresRepeat]
 
     /// A critical problem lasts.
     public static let healthCritical = AlertRule(
         "HoldfastHealthCritical",
         when: .value(
-            of: Self.failures.where("kind", is: "storeUnsafe", "deadLetters", "workOutlivedLease", "renewalsUnanswered")
+            of: Self.failures.where(
+                "kind",
+                is: "storeUnsafe",
+                "deadLetters",
+                "workOutlivedLease",
+                "renewalsUnanswered",
+                "jobOverdue"
+            )
         ),
         is: .above(0),
         for: .seconds(30),

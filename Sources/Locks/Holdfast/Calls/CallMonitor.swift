@@ -86,7 +86,7 @@ package final class CallMonitor: Sendable {
         var kinds: [String: RecentCalls] = [:]
         for kind in CallKind.allCases {
             let calls = self.state.withLock { $0.tables[kind.rawValue].report(at: now) }
-            if calls.failed > 0 || calls.open != nil { kinds[kind.name] = calls }
+            if calls.isNotable { kinds[kind.name] = calls }
         }
         return kinds
     }

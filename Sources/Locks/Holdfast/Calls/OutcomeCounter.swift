@@ -1,106 +1,114 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastCore
+
 /// Counts how the calls of one kind, or for one lock, have ended.
 ///
 /// A pure value. Times are nanoseconds.
 struct OutcomeCounter: Sendable {
-    private struct Mark: Sendable {
-        var time: Int64 = 0
-        var succeeded: Int64 = 0
-        var failed: Int64 = 0
+    private struct Counts: Sendable {
+        var succeeded = 0
+        var failed = 0
     }
 
-    /// Failures count for one to two windows.
-    private static let window: Int64 = 10_000_000_000
-    /// The pause that ends a series of failures or of waits in vain; longer than the default timeout of a load.
-    private static let longestPause: Int64 = 35_000_000_000
-    /// A counter of loads, which can be minutes apart.
-    static let ofLoads = OutcomeCounter(longestMemory: 30 * Self.window)
+    /// What has happened since the last success.
+    private struct Streak: Sendable {
+        var failed = 0
+        var waitedInVain: Int64 = 0
+    }
 
-    /// The number of all successes.
-    var succeeded: Int64 = 0
-    /// How long failures count if no call has succeeded since.
-    private let longestMemory: Int64
+    private static let window = RecentCalls.window.nanoseconds
+    /// After this time without a failure, a streak is forgotten.
+    private static let retention: Int64 = 600_000_000_000
+
+    /// The counts of the present window and of the one before it.
+    private var present = Counts()
+    private var previous = Counts()
+    private var endOfWindow: Int64 = 0
+    private var streak: Streak?
+    /// The errors since the counter was last calm, and when the first of them came.
+    private var repeated = 0
+    private var firstFailure: Int64 = 0
     private var error: String?
-    private var isOutage = false
-    /// The counts before the older window, before the newer one, and after the last failure.
-    private var base = Mark()
-    private var windowStart: Mark?
-    private var last = Mark()
-    /// The successes of an average window before the first failure, which count once calls succeed again.
-    private var earlier: Int64 = 0
-    /// The counts before the present series of failures.
-    private var seriesStart = Mark()
-    /// For how long callers have waited in vain, and the counts when the last one left.
-    private var waitedInVain: Int64 = 0
-    private var lastDeparture: Mark?
+    private var isTransient = false
+    /// When a call last failed or was left.
+    private(set) var lastFailure: Int64 = 0
 
-    /// The number of all failures.
-    var failed: Int64 { self.last.failed }
+    private var failed: Int { self.present.failed + self.previous.failed }
+    private var isCalm: Bool { self.streak == nil && self.failed == 0 }
 
-    /// Creates a counter without calls.
-    init() { self.init(longestMemory: 6 * Self.window) }
-
-    private init(longestMemory: Int64) { self.longestMemory = longestMemory }
-
-    /// Counts a failure; that of an outage counts only briefly, because the store is checked by itself.
-    mutating func fail(with error: String?, isOutage: Bool = false, at now: Int64) {
-        let before = Mark(time: now, succeeded: self.succeeded, failed: self.failed)
-        let pause = self.hasRecovered ? Self.longestPause : self.longestMemory
-        if self.failed == 0 || now >= self.last.time + pause { self.seriesStart = before }
-        if let start = self.windowStart, now < start.time + 2 * Self.window {
-            if now >= start.time + Self.window {
-                self.base = start
-                self.earlier = 0
-                self.windowStart = before
-            }
-        } else {
-            self.base = before
-            let share = min(1, Double(Self.window) / Double(max(1, now - self.last.time)))
-            self.earlier = Int64(Double(self.succeeded - self.last.succeeded) * share)
-            self.windowStart = before
-        }
-        self.last = Mark(time: now, succeeded: self.succeeded, failed: self.failed + 1)
-        self.error = error
-        self.isOutage = isOutage
+    mutating func succeed(at now: Int64) {
+        self.advance(to: now)
+        self.present.succeeded += 1
+        self.streak = nil
     }
 
-    /// Notes that a caller has left a call.
+    mutating func fail(with error: String, isTransient: Bool = false, at now: Int64) {
+        self.extendStreak(at: now)
+        self.countFailure(error, isTransient: isTransient)
+        self.repeated += 1
+    }
+
+    /// Notes that a caller has left a call, and returns whether that counts as a failure.
     ///
-    /// Waits add up until a call succeeds, so that a hang shows however early each caller gives up. Waits at the same
-    /// time count once.
-    ///
-    /// - Returns: For how long callers have waited in vain.
-    mutating func leave(callBegunAt start: Int64, at now: Int64) -> Int64 {
-        if let last = self.lastDeparture, last.succeeded == self.succeeded, start < last.time + Self.longestPause {
-            self.waitedInVain += max(0, now - max(start, last.time))
-        } else {
-            self.waitedInVain = now - start
-        }
-        self.lastDeparture = Mark(time: now, succeeded: self.succeeded)
-        return self.waitedInVain
+    /// It does if the call was late, or if callers have waited in vain for a window. Waits at the same time count once.
+    mutating func leave(callBegunAt start: Int64, isLate: Bool, at now: Int64) -> Bool {
+        let waited = now - (self.streak == nil ? start : max(start, self.lastFailure))
+        self.extendStreak(at: now)
+        self.streak?.waitedInVain += max(0, waited)
+        guard isLate || self.streak?.waitedInVain ?? 0 >= Self.window else { return false }
+        self.countFailure(CallOutcome.errorOfDeparture, isTransient: false)
+        return true
     }
 
-    /// Returns whether no call has failed or was left lately.
-    func isCalm(at now: Int64) -> Bool {
-        self.recent(at: now).failed == 0 && (self.lastDeparture.map { now >= $0.time + Self.longestPause } ?? true)
-    }
-
-    /// Returns the recent calls; none if no call has failed lately.
+    /// Returns the facts; none if the last call has succeeded, and no call has failed lately.
     func recent(at now: Int64) -> RecentCalls {
-        let memory = !self.hasRecovered && !self.isOutage ? self.longestMemory : Self.window
-        guard self.failed > 0, now < self.last.time + memory else { return RecentCalls() }
-        // A burst of failures is over after a pause. Failures that were spread over a longer time may just be rare.
-        let goesOn =
-            now < self.last.time + Self.longestPause || self.last.time > self.seriesStart.time + Self.longestPause
-        let successes = self.succeeded - self.base.succeeded + (self.hasRecovered ? self.earlier : 0)
+        var counter = self
+        counter.advance(to: now)
         var calls = RecentCalls()
-        calls.succeeded = UInt32(clamping: successes)
-        calls.failed = UInt32(clamping: self.failed - self.base.failed)
-        calls.repeated = goesOn ? UInt32(clamping: self.failed - self.seriesStart.failed) : 0
-        calls.error = self.error
+        guard !counter.isCalm else { return calls }
+        calls.succeeded = UInt32(clamping: counter.present.succeeded + counter.previous.succeeded)
+        calls.failed = UInt32(clamping: counter.failed)
+        calls.repeated = UInt32(clamping: self.repeated)
+        calls.error = self.error ?? CallOutcome.errorOfDeparture
+        var failures = RecentCalls.Failures()
+        failures.age = UInt32(secondsIn: now - self.lastFailure)
+        failures.duration = UInt32(secondsIn: self.lastFailure - self.firstFailure)
+        failures.sinceSuccess = UInt32(clamping: self.streak?.failed ?? 0)
+        failures.isTransient = self.isTransient
+        calls.failures = failures
         return calls
     }
 
-    private var hasRecovered: Bool { self.succeeded != self.last.succeeded }
+    private mutating func extendStreak(at now: Int64) {
+        self.advance(to: now)
+        if self.isCalm {
+            self.repeated = 0
+            self.firstFailure = now
+            self.error = nil
+        }
+        self.streak = self.streak ?? Streak()
+        self.lastFailure = now
+        self.isTransient = false
+    }
+
+    private mutating func countFailure(_ error: String, isTransient: Bool) {
+        self.present.failed += 1
+        self.streak?.failed += 1
+        self.error = error
+        self.isTransient = isTransient
+    }
+
+    private mutating func advance(to now: Int64) {
+        guard now >= self.endOfWindow else { return }
+        self.previous = now < self.endOfWindow + Self.window ? self.present : Counts()
+        self.present = Counts()
+        self.endOfWindow = (now / Self.window + 1) * Self.window
+        if now - self.lastFailure > Self.retention { self.streak = nil }
+    }
+}
+
+extension UInt32 {
+    /// Creates the whole seconds of some nanoseconds.
+    init(secondsIn nanoseconds: Int64) { self.init(clamping: nanoseconds / 1_000_000_000) }
 }

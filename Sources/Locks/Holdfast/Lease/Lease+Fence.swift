@@ -113,13 +113,16 @@ extension Lease {
 package final class PendingCommit: Sendable {
     fileprivate let record: @Sendable () throws -> CommitRecord
     private let wasSent = Atomic(false)
-    private let isCompletedInMemory = Atomic(false)
+    private let hasCompletedInMemory = Atomic(false)
     private let hasCommitted = Atomic(false)
 
     package init(_ record: @escaping @Sendable () throws -> CommitRecord) { self.record = record }
 
     /// Whether a transaction may have the record, so that nothing else may write it.
     package var isSent: Bool { self.wasSent.load(ordering: .sequentiallyConsistent) }
+
+    /// Whether the work has completed itself on a store in memory, which counts if it then returns.
+    var isCompletedInMemory: Bool { self.hasCompletedInMemory.load(ordering: .sequentiallyConsistent) }
 
     /// Whether the work has taken effect on a store in memory, whatever it throws afterwards.
     var isCommittedInMemory: Bool { !self.isSent && self.hasCommitted.load(ordering: .sequentiallyConsistent) }
@@ -130,8 +133,8 @@ package final class PendingCommit: Sendable {
 
     /// Refuses a second completion, as PostgreSQL does.
     fileprivate func completeInMemory() throws(LockError) {
-        if self.isCompletedInMemory.exchange(true, ordering: .sequentiallyConsistent) { throw .completedBefore }
+        if self.hasCompletedInMemory.exchange(true, ordering: .sequentiallyConsistent) { throw .completedBefore }
     }
 
-    fileprivate func noteRollback() { self.isCompletedInMemory.store(false, ordering: .sequentiallyConsistent) }
+    fileprivate func noteRollback() { self.hasCompletedInMemory.store(false, ordering: .sequentiallyConsistent) }
 }

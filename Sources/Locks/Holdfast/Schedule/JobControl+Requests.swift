@@ -40,7 +40,7 @@ extension JobControl {
                 if isRetry, time.map(state.record.times.isOpen) != true {
                     throw self.refusal(
                         .nothingFailed,
-                        saying: time == nil ? "has no failed run" : "has no such open time"
+                        saying: time.map { "has no open time \(Date(seconds: $0).text)" } ?? "has no failed run"
                     )
                 }
                 if let time { try self.check(time, in: state, at: now, isForced: isForced) }
@@ -166,6 +166,9 @@ extension JobControl {
     }
 
     private var lostRequest: Refusal {
-        self.refusal(.requestLost, saying: "may have run: another request has replaced this one")
+        self.refusal(
+            .requestLost,
+            saying: "may have run: another request has replaced this one, or the store has lost it"
+        )
     }
 }

@@ -2,6 +2,12 @@
 
 package import HoldfastCore
 
+#if canImport(FoundationEssentials)
+import FoundationEssentials
+#else
+import Foundation
+#endif
+
 /// What an operator can do with a job.
 ///
 /// All of it goes through the store, without a connection to any process.
@@ -63,6 +69,13 @@ package struct JobControl: Sendable {
 
     // MARK: - Open times
 
+    /// Returns the oldest open time from one on, unless its run is unfinished.
+    package func firstOpenTime(from start: Int64) async throws -> Int64? {
+        var state = try await self.read()
+        self.engine.settle(&state)
+        return state.record.openRanges.compactMap { $0.part(from: start)?.times.lowerBound }.min()
+    }
+
     /// Closes open times without a run.
     ///
     /// - Parameter time: One time; `nil` for all, those that are only counted and an error after a commit too.
@@ -71,16 +84,20 @@ package struct JobControl: Sendable {
     package func dismiss(_ time: Int64?) async throws -> Int {
         try await self.changeRecord(with: self.read().notes) { state, _, _ in
             let before = state.record
-            let times = before.times.open.map(\.time).filter { $0 == time ?? $0 && $0 != before.unfinishedRun?.time }
-            state.record.dismiss(times)
-            if time == nil { state.record.times.unlisted = 0 }
+            var ranges = before.openRanges
+            if let time { ranges = ranges.compactMap { $0.part(from: time)?.part(before: time + 1) } }
+            state.record.dismiss(ranges.map(\.times))
+            if time == nil { state.record.times.forgotten = 0 }
             if let run = before.run, run.completion == .done, run.time == time ?? run.time {
                 state.record.run?.error = nil
             }
             guard state.record != before else {
-                throw self.refusal(.nothingOpen, saying: "has no \(time == nil ? "" : "such ")open time")
+                throw self.refusal(
+                    .nothingOpen,
+                    saying: "has no open time" + (time.map { " \(Date(seconds: $0).text)" } ?? "")
+                )
             }
-            return times.count + before.times.unlisted - state.record.times.unlisted
+            return ranges.total + before.times.forgotten - state.record.times.forgotten
         }
     }
 
@@ -129,7 +146,7 @@ package struct JobControl: Sendable {
     /// Returns how a run has ended, although the next one may have begun.
     private static func end(of run: JobRecord.Run, in record: JobRecord) -> JobRecord.Run {
         if let last = record.run, last.time == run.time { return last }
-        let open = record.times.open.first { $0.time == run.time }
+        let open = record.times.open.first { $0.contains(run.time) }
         return JobRecord.Run(time: run.time, outcome: open?.reason ?? .succeeded, error: open?.error)
     }
 

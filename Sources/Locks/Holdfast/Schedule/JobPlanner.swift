@@ -76,18 +76,29 @@ struct JobPlanner: Sendable {
     }
 
     /// Opens the times that another schedule has missed before this one was there, except one that this makes up for.
+    ///
+    /// It also opens the time that the change itself skips.
     private func replaceSchedule(in state: inout JobState, at now: Double) {
         if let former = state.record.schedule.flatMap(Schedule.parse) {
             let end = min(Int64(now), self.start)
             state.settle(former, at: Double(end))
             state.pass(through: end - MissedRuns.skip.reach, of: former, at: now)
+            if let skipped = self.schedule.timeSkipped(byChangeFrom: former, at: end),
+                state.fate(of: skipped) == .notSucceeded, !state.record.isPast(skipped),
+                !state.isExcused(skipped, at: now)
+            {
+                state.record.times.miss(skipped..<skipped + 1, of: self.schedule)
+                state.record.due = min(state.record.due ?? skipped, skipped)
+            }
         }
+        // A range can contain times of this schedule that have never run.
+        state.record.times.madeUp.removeAll { $0.count > 1 }
         state.record.times.restart(after: max((state.record.times.accounted?.upperBound ?? 0) - 1, self.start))
         guard let substitute = self.dueTime(in: state, at: now), substitute <= self.start,
             !state.record.times.isOpen(substitute), let missed = state.record.times.open.last, missed.reason == .missed,
-            missed.time > Int64(now) - self.options.window
+            missed.times.upperBound > Int64(now) - self.options.window
         else { return }
-        state.record.times.dismiss(missed.time)
+        state.record.times.dismiss(missed.times.upperBound...missed.times.upperBound)
     }
 
     /// Excuses the times before a pause that had not come for this host yet, and that the operator saw as the next ones.

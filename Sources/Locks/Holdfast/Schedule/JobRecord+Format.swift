@@ -81,12 +81,42 @@ struct RecordFields {
         }
         set {
             self[index] = newValue.map { open in
-                let error = open.error.map {
-                    " " + String(String.UnicodeScalarView($0.unicodeScalars.map { $0 == "|" ? "¦" : $0 }))
-                }
-                return "\(open.time) \(open.reason.rawValue)\(error ?? "")"
+                "\(open.time) \(open.reason.rawValue)\(open.error.map { " " + Self.withoutBars($0) } ?? "")"
             }.joined(separator: "|")
         }
+    }
+
+    /// Open ranges as `FIRST,LAST;COUNT;REASON;SCHEDULE;ERROR`, with `|` between them.
+    subscript(openRanges index: Int) -> [OpenRange] {
+        get {
+            (self[index] ?? "").utf8.split(separator: UInt8(ascii: "|")).compactMap { entry in
+                let parts = entry.split(separator: UInt8(ascii: ";"), maxSplits: 4, omittingEmptySubsequences: false)
+                    .map { String(decoding: $0, as: UTF8.self) }
+                guard parts.count == 5, let ends = Self.ranges(in: parts[0]).first, let count = UInt32(parts[1]) else {
+                    return nil
+                }
+                let isSkipped = parts[2] == "skipped"
+                return OpenRange(
+                    times: ends.lowerBound...ends.upperBound,
+                    count: Int(count),
+                    reason: isSkipped ? .missed : .init(rawValue: parts[2]) ?? .failed,
+                    isSkipped: isSkipped,
+                    schedule: parts[3].isEmpty ? nil : parts[3],
+                    error: parts[4].isEmpty ? nil : parts[4]
+                )
+            }
+        }
+        set {
+            self[index] = newValue.map { range in
+                let reason = range.isSkipped ? "skipped" : range.reason.rawValue
+                return "\(range.times.lowerBound),\(range.times.upperBound);\(range.count);\(reason);"
+                    + "\(range.schedule ?? "");\(Self.withoutBars(range.error ?? ""))"
+            }.joined(separator: "|")
+        }
+    }
+
+    private static func withoutBars(_ text: String) -> String {
+        String(String.UnicodeScalarView(text.unicodeScalars.map { $0 == "|" ? "¦" : $0 }))
     }
 
     subscript(owner range: Range<Int>) -> OwnerID? {
@@ -123,17 +153,12 @@ extension JobRecord {
         self.trustsStoreClock = fields[23] != nil
         self.window = fields[number: 31] ?? self.window
         self.makesUp = fields[32] != nil
-        self.times = TimeAccount(
-            open: fields[openTimes: 33],
-            unlisted: Int(max(0, fields[number: 34] ?? 0)),
-            accounted: fields[ranges: 35].first,
-            excused: fields[ranges: 36]
-        )
+        self.times = TimeAccount(fields)
         if fields[31] == nil {
             // Holdfast 0.4 keeps only the last time that has failed.
             let failed =
                 self.run?.completion == .failed ? self.run : fields[number: 24].map { Run(time: $0, outcome: .failed) }
-            if let failed { self.times.end(failed) }
+            if let failed { self.times.end(failed, of: nil) }
         }
         self.request = fields[token: 25].map { id in
             Request(
@@ -177,11 +202,44 @@ extension JobRecord {
         fields[ranges: 30] = self.gaps.dropLast()
         fields[number: 31] = self.window
         fields[32] = self.makesUp ? "1" : nil
-        fields[openTimes: 33] = self.times.open
-        fields[number: 34] = Int64(self.times.unlisted)
-        fields[ranges: 35] = self.times.accounted.map { [$0] } ?? []
-        fields[ranges: 36] = self.times.excused
+        self.times.write(to: &fields)
         return fields.content
+    }
+}
+
+/// Fields 33 to 36 are the account as Holdfast 0.5 reads it. The later ones follow only where they say more, so that
+/// processes of both versions do not keep rewriting each other's records.
+extension TimeAccount {
+    fileprivate init(_ fields: RecordFields) {
+        let hasRanges = fields[number: 38] != nil
+        let listed = fields[openTimes: 33].map {
+            OpenRange(times: $0.time...$0.time, reason: $0.reason, error: $0.error)
+        }
+        self.init(
+            open: hasRanges ? fields[openRanges: 37] : listed,
+            forgotten: Int(max(0, fields[number: hasRanges ? 38 : 34] ?? 0)),
+            accounted: fields[ranges: hasRanges ? 39 : 35].first,
+            excused: fields[ranges: 36],
+            madeUp: fields[ranges: 40]
+        )
+    }
+
+    fileprivate func write(to fields: inout RecordFields) {
+        let listed = self.open.listed()
+        // A reader of the list alone must not take the other open times for successes.
+        let firstKnown = self.open.compactMap { range -> Int64? in
+            let first = listed.first { range.times.contains($0.time) }?.time ?? range.times.upperBound + 1
+            return first > range.times.lowerBound ? first : nil
+        }.max()
+        fields[openTimes: 33] = listed
+        fields[number: 34] = Int64(self.open.total - listed.count + self.forgotten)
+        fields[ranges: 35] = self.accounted.map { [$0.clamped(to: (firstKnown ?? .min)..<Int64.max)] } ?? []
+        fields[ranges: 36] = self.excused
+        guard TimeAccount(fields) != self else { return }
+        fields[openRanges: 37] = self.open
+        fields[number: 38] = Int64(self.forgotten)
+        fields[ranges: 39] = self.accounted.map { [$0] } ?? []
+        fields[ranges: 40] = self.madeUp
     }
 }
 

@@ -81,6 +81,11 @@ package struct JobRecord: Sendable, Hashable {
     /// The first time after all that were begun which is still owed.
     var owed: Int64? { self.due ?? .min > self.latest ?? .min ? self.due : self.next }
 
+    /// The open times, except that of the unfinished run.
+    var openRanges: [OpenRange] {
+        self.unfinishedRun.map { self.times.open.removing($0.time..<$0.time + 1) } ?? self.times.open
+    }
+
     /// Returns the request that waits for a process.
     func openRequest(at now: Double) -> Request? { self.request.flatMap { now < $0.openUntil ?? 0 ? $0 : nil } }
 
@@ -93,9 +98,9 @@ package struct JobRecord: Sendable, Hashable {
         return self.isPast(time) ? self.latest.flatMap(schedule.next(after:)) : time
     }
 
-    /// Returns how long the store has to keep the record; for a year while it owes times.
+    /// Returns how long the store has to keep the record; for a year if the job makes up for times.
     func retention(at now: Double) -> Duration {
-        let least = self.makesUp && !self.times.open.isEmpty ? 366 * 24 * 60 * 60 : Self.retention
+        let least = self.makesUp ? 366 * 24 * 60 * 60 : Self.retention
         return .seconds(max(0, (self.next ?? 0) - Int64(now)) + max(self.window, least))
     }
 
@@ -135,12 +140,12 @@ package struct JobRecord: Sendable, Hashable {
             self.lastSuccess = ended.ended
             if ended.time >= self.due ?? .min { self.due = self.firstTimeLost(to: ended, of: schedule) }
         }
-        self.close(ended)
+        self.close(ended, of: schedule)
     }
 
     /// Ends the unfinished run as failed, without a retry.
     mutating func giveUp(because error: any Error, at now: Double) {
-        if let run = self.unfinishedRun { self.close(run.ending(as: .failed, error: error, at: now)) }
+        if let run = self.unfinishedRun { self.close(run.ending(as: .failed, error: error, at: now), of: nil) }
     }
 
     /// Returns the first time that was missed after a run, unless a later one is about to run.
@@ -150,12 +155,12 @@ package struct JobRecord: Sendable, Hashable {
         guard self.atMost == nil || self.times.isOpen(run.time),
             let last = schedule.last(after: run.time, through: Int64(run.ended ?? 0)), self.times.isOpen(last)
         else { return nil }
-        return self.times.open.first { $0.time > run.time }?.time
+        return self.times.firstOpen(from: run.time + 1)
     }
 
-    private mutating func close(_ ended: Run) {
+    private mutating func close(_ ended: Run, of schedule: Schedule?) {
         self.run = ended
-        if ended.completion != nil { self.times.end(ended) }
+        if ended.completion != nil { self.times.end(ended, of: schedule) }
         if self.unfinishedRun == nil, self.request?.time == ended.time, self.request?.openUntil == nil {
             self.request?.outcome = ended.outcome
             self.request?.error = ended.error
@@ -171,13 +176,15 @@ package struct JobRecord: Sendable, Hashable {
     }
 
     /// Closes open times without a run, so that the job is neither failed nor overdue because of them.
-    mutating func dismiss(_ times: [Int64]) {
-        for time in times { self.times.dismiss(time) }
-        if self.request?.openUntil != nil, self.request?.time.map(times.contains) == true {
-            self.request?.openUntil = 0
+    mutating func dismiss(_ ranges: [ClosedRange<Int64>]) {
+        for times in ranges {
+            self.times.dismiss(times)
+            if self.request?.openUntil != nil, self.request?.time.map(times.contains) == true {
+                self.request?.openUntil = 0
+            }
         }
-        guard let due = self.due, due <= times.max() ?? .min else { return }
-        self.due = self.times.open.first { $0.time >= due }?.time ?? self.unfinishedRun?.time ?? self.next
+        guard let due = self.due, ranges.contains(where: { due <= $0.upperBound }) else { return }
+        self.due = self.times.firstOpen(from: due) ?? self.unfinishedRun?.time ?? self.next
     }
 }
 

@@ -10,6 +10,9 @@ final class JobRecorder: Sendable {
     private let job: ScheduledJob
     private let background: BackgroundWork
     private let hasWarned = Atomic(false)
+    /// The last state that the store was seen to have, and whether the log knows that it has lost it.
+    private let seen = Mutex<JobState?>(nil)
+    private let hasWarnedOfLoss = Atomic(false)
 
     init(of job: ScheduledJob, as background: BackgroundWork) {
         self.job = job
@@ -19,15 +22,35 @@ final class JobRecorder: Sendable {
 
     /// Reads the state, also of the time for which this process holds the lock.
     func read(holdingFor time: Int64? = nil) async throws -> JobState {
+        let seen = self.seen.withLock { $0 }
         var state =
             try await self.ifSupported { try await self.job.engine.state(ofJob: self.job.name) }
             ?? JobState(keepsRecords: false)
-        if state.isRecorded {
-            self.fallback.remember(state)
-        } else {
+        if !state.isRecorded {
             state.record = try await self.fallback.read(holdingFor: time)
+            if let seen { state.record.forgetOutcomes(until: self.job.time.now(for: seen.record)) }
+        } else if let seen, state.hasGoneBack(from: seen, of: self.job.schedule) {
+            state.recover(from: seen, at: self.job.time.now(for: seen.record))
+            self.warnOfLoss()
+        } else {
+            self.remember(state)
         }
         return state
+    }
+
+    private func remember(_ state: JobState) {
+        self.seen.withLock { $0 = state }
+        self.hasWarnedOfLoss.store(false, ordering: .relaxed)
+        self.fallback.remember(state)
+    }
+
+    private func warnOfLoss() {
+        guard !self.hasWarnedOfLoss.exchange(true, ordering: .relaxed) else { return }
+        let error = LockError(
+            .lost,
+            "the store has lost writes; check the pause of the job, and run recent times with --force if needed"
+        )
+        self.background.warn("record of a schedule has gone back", error: error)
     }
 
     /// Writes a record as the next version, or again as the same one.
@@ -54,7 +77,7 @@ final class JobRecorder: Sendable {
         }
         guard isHeld else { return nil }
         written.stored = stored
-        self.fallback.remember(written)
+        self.remember(written)
         return written
     }
 

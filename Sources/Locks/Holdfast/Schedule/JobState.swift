@@ -59,7 +59,17 @@ struct JobState: Sendable {
 
     /// Accounts for the times up to an end for which no run was begun.
     mutating func pass(through end: Int64, of schedule: Schedule, at now: Double) {
-        self.record.times.pass(through: end, of: schedule, excusing: self.notes.pauses(at: now))
+        let pauses = self.notes.pauses(at: now)
+        if let run = self.record.run {
+            let inProgress = run.idleSince + (run.outcome == nil ? RunOperation.heartbeatInterval : 0)
+            self.record.times.pass(
+                through: min(end, Int64(inProgress)),
+                of: schedule,
+                excusing: pauses,
+                isSkipped: true
+            )
+        }
+        self.record.times.pass(through: end, of: schedule, excusing: pauses)
     }
 
     /// Returns what a settled record knows of a time.
@@ -67,6 +77,7 @@ struct JobState: Sendable {
         let times = self.record.times
         if let run = self.record.run, run.time == time { return run.completion == .done ? .succeeded : .notSucceeded }
         if times.isOpen(time) || times.isExcused(time) { return .notSucceeded }
+        if times.madeUp.contains(where: { $0.contains(time) }) { return .succeeded }
         guard let accounted = times.accounted, time >= accounted.lowerBound else { return .unknown }
         if accounted.contains(time) { return .succeeded }
         return self.record.isPast(time) ? .unknown : .notSucceeded

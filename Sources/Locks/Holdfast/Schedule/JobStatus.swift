@@ -20,17 +20,27 @@ package struct JobStatus: Sendable, Hashable {
     /// Who holds the lock of an overdue job without running it.
     package var blocker: String?
 
-    /// The listed times that have failed or were missed, and wait for an operator; the oldest first.
-    package var openTimes: [TimeAccount.OpenTime] {
-        self.record.times.open.filter { open in
-            // A host whose clock is behind can still begin a time that another one has passed over.
-            let isPending = open.reason == .missed && Double(open.time + MissedRuns.skip.reach) > self.now
-            return !isPending && open.time != self.record.unfinishedRun?.time
-        }
+    /// The times that have failed or were missed, and wait for an operator; the oldest first.
+    package var openRanges: [OpenRange] {
+        // A host whose clock is behind can still begin a time that another one has passed over.
+        let firstPending = Int64(self.now) - MissedRuns.skip.reach + 1
+        return self.record.openRanges.compactMap { $0.reason == .missed ? $0.part(before: firstPending) : $0 }
     }
 
+    /// Some of the open times, the oldest first.
+    package var openTimes: [TimeAccount.OpenTime] { self.openRanges.listed() }
+
+    /// The number of all open times.
+    package var openCount: Int { self.openRanges.total + self.record.times.forgotten }
+
     /// Whether the job has open times, and has asked that they are made up for.
-    package var owesTimes: Bool { self.record.makesUp && self.openTimes.count + self.record.times.unlisted > 0 }
+    package var owesTimes: Bool { self.record.makesUp && self.openCount > 0 }
+
+    /// Whether all open times have passed while an earlier run was in progress.
+    package var hasOnlySkippedTimes: Bool {
+        let ranges = self.openRanges
+        return !ranges.isEmpty && ranges.allSatisfy(\.isSkipped)
+    }
 
     /// Whether a run goes on, or waits for a retry that is not late.
     package var isInProgress: Bool {

@@ -32,7 +32,7 @@ extension LockService {
     /// your own has no such record: there a run is restarted only by a process that has seen it in progress,
     /// and retried only by the one in which it failed.
     ///
-    /// A job that returns while it holds its lock is completed, even if its task was cancelled. After its first answer,
+    /// A run that was cancelled has not succeeded, unless it has committed its completion. After its first answer,
     /// no error of the store ends the schedule. A ``JobObserver`` receives the outcome of each run.
     ///
     /// **Open times.** The record lists 32 times that have failed or were missed, and counts further ones until all are

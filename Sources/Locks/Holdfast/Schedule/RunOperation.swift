@@ -12,7 +12,7 @@ import Foundation
 /// What a process does with the lock of a job: it records the beginning of an attempt, runs it, and records its end.
 final class RunOperation: Sendable {
     /// After how many seconds a run records that it still goes on.
-    private static let heartbeatInterval = 300.0
+    static let heartbeatInterval = 300.0
 
     /// The end of an attempt.
     struct Ending: Sendable {
@@ -152,7 +152,7 @@ final class RunOperation: Sendable {
             }
             defer { group.cancelAll() }
             do {
-                try await self.lease.offering(commit) { try await self.callJob(for: run) }
+                try await self.lease.offering(commit) { try await self.callJob(for: run, completedBy: commit) }
                 return self.ending(of: run, error: nil)
             } catch {
                 return self.ending(of: run, error: error)
@@ -162,13 +162,17 @@ final class RunOperation: Sendable {
     }
 
     /// Calls the job, and cancels it when an operator says so.
-    private func callJob(for run: JobRecord.Run) async throws {
+    private func callJob(for run: JobRecord.Run, completedBy commit: PendingCommit) async throws {
         let scheduled = ScheduledRun(time: Date(seconds: run.time), attempt: run.earlierAttempts + 1, lease: self.lease)
         let record = self.begun.record
         let ordered = Wakeup()
         do {
             try await withThrowingTaskGroup(of: Void.self) { group in
-                group.addTask { try await self.scheduler.work(scheduled) }
+                group.addTask {
+                    try await self.scheduler.work(scheduled)
+                    // A cancelled stream ends early without an error, so only a completion shows that the work is whole.
+                    if !commit.isCompletedInMemory { try Task.checkCancellation() }
+                }
                 group.addTask { _ = await ordered.wait() }
                 group.addTask {
                     try? await self.engine.jobRequests.watch(JobNotes.name(of: self.job.name), in: self.engine) {
@@ -239,7 +243,7 @@ final class RunOperation: Sendable {
         let write = { try await self.recorder.write(ended, under: self.lease) != nil }
         guard ending.run.completion == nil else { return await self.insist(on: write) }
         // Without this record, the attempt counts as one whose process has died.
-        do { _ = try await write() } catch { self.background.warn("record of a run was not written", error: error) }
+        do { _ = try await write() } catch { self.scheduler.progress.report(ending.run, as: .unrecorded, error: error) }
     }
 
     private func state(_ state: JobState, endedBy run: JobRecord.Run) -> JobState {

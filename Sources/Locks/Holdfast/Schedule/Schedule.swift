@@ -102,6 +102,27 @@ public struct Schedule: Sendable, Hashable {
         return sequence(first: start, next: self.next(after:)).dropFirst().prefix(10_000).prefix { $0 <= end }.count
     }
 
+    /// Returns the time of this schedule that has passed in an hour, day, week or month whose former time had not come.
+    ///
+    /// Neither schedule runs in that period: a daily job that is moved at noon from 18:00 to 09:00 skips a day.
+    func timeSkipped(byChangeFrom former: Schedule, at change: Int64) -> Int64? {
+        let formerLast = former.last(after: change - 366 * 86_400, through: change)
+        guard let formerLast, let formerNext = former.next(after: change), let next = self.next(after: change),
+            let passed = self.last(after: formerLast, through: change)
+        else { return nil }
+        // A period in which neither schedule has another time.
+        let isSkipped = ["@hourly", "@daily", "0 0 * * mon", "@monthly"].contains { line in
+            guard let period = self.inSameZone(line), let end = period.next(after: passed) else { return false }
+            return formerNext < end && next >= end && period.next(after: formerLast) != end
+        }
+        return isSkipped ? passed : nil
+    }
+
+    private func inSameZone(_ line: String) -> Schedule? {
+        guard case .cron(_, let zone) = self.rule else { return try? .cron(line) }
+        return try? Schedule(rule: .cron(CronExpression(line), zone), text: line)
+    }
+
     /// Returns whether a time is one of the schedule.
     func contains(_ time: Int64) -> Bool { self.next(after: time - 1) == time }
 

@@ -53,7 +53,7 @@ extension LockAPI {
     /// Closes open times.
     func dismissJob(_ call: APICall) async throws -> Response {
         try await self.control(call, as: .jobDismiss, takesTime: true) { job, body in
-            Response(json: JobView.json(dismissed: try await job.dismiss(body.time), of: body.name))
+            Response(json: JobView.json(dismissed: try await job.dismiss(body.time), for: body.time, of: body.name))
         }
     }
 

@@ -132,7 +132,7 @@ struct VisibleState: Sendable {
         seen.own = all.own.flatMap(self.narrowed)
         guard self.seesSome(\.caches) else {
             // The tier is not this client's concern, but what processes report of its locks is.
-            let reports = all.caches?.value.map { $0.processes + $0.lockServers.filter { $0.id != seen.own?.id } }
+            let reports = all.caches?.value.map { $0.processes + $0.endedOrServing.filter { $0.id != seen.own?.id } }
             seen.caches = reports.map { .seen(TierStatus(processes: $0.compactMap(self.narrowed))) }
             return seen
         }
@@ -143,8 +143,9 @@ struct VisibleState: Sendable {
             (tier.failure, tier.busFailure) = (
                 tier.failure.map { _ in Self.hidden }, tier.busFailure.map { _ in Self.hidden }
             )
+            tier.failed = tier.failed.compactMap(self.narrowed)
             tier.crashLoops.removeAll { self.narrowed($0.last) == nil }
-            tier.lockServers = tier.lockServers.compactMap(self.narrowed)
+            tier.endedOrServing = tier.endedOrServing.compactMap(self.narrowed)
             tier.refusals = tier.refusals.prefix(1).map { _ in Self.hidden }
         }
         return seen
@@ -171,9 +172,9 @@ struct VisibleState: Sendable {
         process.incidents = process.incidents?.filter { shows($0.value) }
         process.calls = process.calls?.compactMapValues { all in
             let locks = (all.locks ?? [:]).filter { shows($0.key) }
-            var calls = locks.values.max { $0.troubled < $1.troubled }
-            calls?.locks = locks
-            return all.isFailing ? calls : nil
+            var calls = all.isFailing ? locks.values.max { $0.failed < $1.failed } ?? RecentCalls() : RecentCalls()
+            calls.locks = locks
+            return locks.isEmpty ? nil : calls
         }
         guard process.caches.isEmpty else { return process }
         process.failing = []

@@ -11,7 +11,14 @@ const outcomes = { succeeded: ['succeeded', 'good'], failed: ['failed', 'bad'], 
 const isRunning = job => job.last_run?.outcome === 'running';
 
 const isUnfinished = job => isRunning(job) || job.last_run?.outcome === 'interrupted' || job.last_run?.retry_at;
-const localTime = text => new Date(text).toLocaleString('sv');
+
+// With its offset, so that `holdfast jobs --for` reads a copy as the same time.
+function localTime(text) {
+  const date = new Date(text);
+  const minutes = -date.getTimezoneOffset();
+  const offset = new Date(Math.abs(minutes) * 60000).toISOString().slice(11, 16);
+  return `${date.toLocaleString('sv')}${minutes < 0 ? '-' : '+'}${offset}`;
+}
 
 // The name of each change, what it does, and what is said afterwards.
 const jobChanges = {

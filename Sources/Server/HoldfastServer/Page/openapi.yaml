@@ -349,7 +349,7 @@ paths:
               schema:
                 type: object
                 required: [name, dismissed]
-                properties: { name: { type: string }, dismissed: { type: integer } }
+                properties: { name: { type: string }, dismissed: { type: integer }, time: { type: [string, "null"] } }
         default: { $ref: "#/components/responses/Problem" }
   /events:
     get:

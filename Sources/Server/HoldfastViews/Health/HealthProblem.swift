@@ -85,8 +85,6 @@ package struct HealthProblem: Sendable, Hashable {
     package let nextStep: String
     /// How many failures in a row stand behind it, for the alerts; 0 if they have stopped, or a retry may mend it.
     package var failures = 1
-    /// The name of the process whose calls fail, or of one of them.
-    var witness: String?
 
     init(_ kind: Kind, of subject: Subject, saying summary: String, next nextStep: String) {
         self.kind = kind

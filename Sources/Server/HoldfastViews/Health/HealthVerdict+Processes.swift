@@ -47,34 +47,63 @@ extension HealthVerdict {
             let summary = "A process has not answered yet; without a working bus that takes up to 12 s"
             self.add(.checking, of: .tier, saying: summary, next: "`holdfast doctor --health` waits for it")
         }
+        self.judgeEnds(in: tier)
+    }
+
+    /// Judges the processes that have not ended in order, with one problem for a program that keeps failing.
+    private mutating func judgeEnds(in tier: TierStatus) {
         for loop in tier.crashLoops {
+            let last = loop.last
+            let how = last.isFinal ? "with \(last.error ?? "calls that failed")" : "without shutting down"
             self.add(
                 .processCrashes,
-                of: .process(loop.last.program),
-                saying: "\(loop.last.program) has ended \(loop.crashes) times in a row without shutting down",
-                next: "read the log of \(loop.last.name), and ask its supervisor whether memory ran out",
+                of: .process(last.program),
+                saying: "\(last.program) has ended \(loop.crashes) times in a row \(how)",
+                next: "read the log of \(last.name)"
+                    + (last.isFinal ? "" : ", and ask its supervisor whether memory ran out"),
                 failures: loop.crashes
             )
         }
-        for process in tier.silent {
-            let next = "check whether it hangs, has crashed, or cannot reach the tier"
+        let looping = Set(tier.crashLoops.map(\.last.program))
+        for process in tier.failed where !looping.contains(process.program) {
+            let summary = "\(process.name) has ended with \(process.error ?? "an error")"
+            self.add(
+                .processCrashes,
+                of: .process(process.name),
+                saying: summary,
+                next: "read the log of \(process.name)"
+            )
+        }
+        for process in tier.silent where !looping.contains(process.program) {
+            // Ctrl-C ends a tool as a crash does.
+            let isAlone = (tier.processes + tier.silent).count { $0.program == process.program } == 1
+            let isTool = isAlone && (process.hasTerminal == true || process.lifetime < CallRules.memory)
             self.add(
                 .processSilent,
                 of: .process(process.name),
                 saying: "\(process.name) has stopped answering",
-                next: next
+                next: "check whether it hangs, has crashed, or cannot reach the tier",
+                failures: isTool ? 0 : 1
             )
-        }
-        for process in tier.processes { self.judge(process) }
-        let users: [User] = tier.processes.flatMap { process in process.caches.map { (process, $0) } }
-        for (name, users) in Dictionary(grouping: users, by: \.cache.name).sorted(by: { $0.key < $1.key }) {
-            self.judgeCalls(of: name, in: users)
-            self.judgeDeadLetters(of: name, in: users)
-            self.judgeTrends(of: name, in: users)
         }
     }
 
-    mutating func judge(_ process: ProcessReport) {
+    mutating func judge(_ processes: [ProcessReport]) {
+        for process in processes { self.judge(process) }
+        for problem in self.problems where problem.kind == .workOutlivedLease {
+            self.remove(.lockLost, of: problem.subject)
+        }
+        self.judgeCalls(of: processes)
+        let users: [User] = processes.flatMap { process in process.caches.map { (process, $0) } }
+        for (name, users) in Dictionary(grouping: users, by: \.cache.name).sorted(by: { $0.key < $1.key }) {
+            self.judgeCalls(of: name, in: users)
+            let running = users.filter { !$0.process.isFinal }
+            self.judgeDeadLetters(of: name, in: running)
+            self.judgeTrends(of: name, in: running)
+        }
+    }
+
+    private mutating func judge(_ process: ProcessReport) {
         let (name, next) = (process.name, "read the log of \(process.name)")
         for part in process.failing {
             let (kind, text): (HealthProblem.Kind, String) =
@@ -91,7 +120,6 @@ extension HealthVerdict {
                 }
             self.add(kind, of: .process(name), saying: "\(name) \(text)", next: next)
         }
-        self.judgeCalls(of: process)
         let requestsFail = process.calls?[CallKind.acquisition.name]?.isFailing == true
         for (key, lock) in (process.incidents ?? [:]).sorted(by: { $0.key < $1.key }) {
             guard let incident = LockIncident(rawValue: String(key.prefix { $0 != " " })),

@@ -19,29 +19,31 @@ package struct HealthVerdict: Sendable {
     /// The age from which a check proves nothing, and that of a list, which a large store makes less often.
     private static let checkValidity: Duration = .seconds(12)
     private static let listValidity: Duration = .seconds(120)
-    /// A lock blocks if its queue has not moved for this time.
-    private static let longStandstill = CallKind.acquisition.limit
-    /// It also does if a request has waited for the first of these times, or waits for a hold of the second one.
-    private static let longWait: Duration = .seconds(600)
-    private static let longHold: Duration = .seconds(900)
     /// The most problems of one kind that are shown.
     private static let mostShown = 5
 
     /// The problems: the worst first, and among equals the causes.
     package private(set) var problems: [HealthProblem] = []
 
-    /// What the verdict cannot see with this store, as a sentence; `nil` if processes report to it.
-    package let blindSpot: String?
-    /// The names of the processes that report.
-    let processes: Set<String>
-    /// The locks as the store shows them.
-    private let locks: Observed<LockOverview>?
+    /// The number of processes that report.
+    private let processCount: Int
+    /// The names of the jobs that are running.
+    let runningJobs: Set<String>
 
     /// The status of the worst problem.
     package var status: Status { self.problems.map(\.status).max() ?? .well }
 
     /// What to say if there is no problem.
-    package var textIfWell: String { "all is well" + (self.blindSpot.map { " in the store. \($0)" } ?? "") }
+    package var textIfWell: String { "all is well\(self.processCount == 0 ? " in the store" : ""). \(self.basis)" }
+
+    /// What the verdict rests on and what it cannot see, as a sentence.
+    private var basis: String {
+        guard self.processCount > 0 else {
+            return "No process reports through a shared tier, so calls that fail or hang, and crashes, are not seen"
+        }
+        let processes = self.processCount == 1 ? "1 process reports" : "\(self.processCount) processes report"
+        return "\(processes); the calls of scripts and of programs without this tier are not seen"
+    }
 
     /// The first few problems of each kind.
     package var shown: [HealthProblem] {
@@ -58,18 +60,14 @@ package struct HealthVerdict: Sendable {
         return [
             "status": .string("\(self.status)"), "problems": .array(shown.map(\.json)),
             "problems_left_out": .integer(Int64(self.problems.count - shown.count)),
-            "not_seen": .optional(self.blindSpot),
+            "not_seen": .string(self.basis),
         ]
     }
 
     /// Judges observations.
     package init(_ seen: Observations) {
-        self.locks = seen.locks
-        self.processes = Set((seen.caches?.value?.processes ?? []).map(\.name))
-        self.blindSpot =
-            seen.caches == nil || seen.caches?.value?.exists == false
-            ? "Calls that fail or hang in services, and crashes, are not seen: processes report only through a shared tier"
-            : nil
+        self.processCount = seen.caches?.value?.processes.count ?? 0
+        self.runningJobs = Set((seen.jobs?.value ?? []).filter(\.isRunning).map(\.name.name))
         if case .failed(let reason)? = seen.store {
             self.add(.storeDown, of: .store, saying: "The store grants no locks: \(reason)", next: "holdfast doctor")
         } else {
@@ -96,12 +94,11 @@ package struct HealthVerdict: Sendable {
         } else {
             self.require(seen.caches, named: "The caches", of: .tier, within: Self.checkValidity)
         }
-        if let locks = seen.locks?.value { self.judge(locks, jobs: Set((seen.jobs?.value ?? []).map(\.name))) }
+        let reports = seen.reports
+        self.judgeLocks(seen.locks, requestedBy: reports)
         for job in seen.jobs?.value ?? [] { self.judge(job) }
         if let caches = seen.caches?.value { self.judge(caches) }
-        var servers = seen.caches?.value?.lockServers ?? []
-        if let own = seen.own, own.hasLockFailures { servers = servers.filter { $0.id != own.id } + [own] }
-        for server in servers.sorted(by: { $0.name < $1.name }) { self.judge(server) }
+        self.judge(reports)
         self.add(seen.alerts)
         self.problems = HealthProblem.Kind.allCases.flatMap { kind in self.problems.filter { $0.kind == kind } }
             .sorted { $0.status > $1.status }
@@ -120,6 +117,11 @@ package struct HealthVerdict: Sendable {
     }
 
     mutating func add(_ problem: HealthProblem) { self.problems.append(problem) }
+
+    /// Removes a problem whose cause another one names.
+    mutating func remove(_ kind: HealthProblem.Kind, of subject: HealthProblem.Subject) {
+        self.problems.removeAll { $0.kind == kind && $0.subject == subject }
+    }
 
     /// Adds a problem unless all of a part was seen lately.
     private mutating func require<Value>(
@@ -141,43 +143,7 @@ package struct HealthVerdict: Sendable {
         self.add(.unchecked, of: subject, saying: "\(name) \(text)", next: Self.adviceOnUnchecked)
     }
 
-    static let adviceOnRun =
-        "find out whether its run hangs; if so, restart its process, and give the job an atMost"
-    static let adviceOnHolder =
-        "find out with `holdfast why` whether the holder hangs; if so, stop or restart its process"
     static let adviceOnUnchecked = "check the load of the server, and the rights of the user in its URL"
-
-    private mutating func judge(_ locks: LockOverview, jobs: Set<Resource>) {
-        for deadlock in locks.deadlocks {
-            let subject = deadlock.cycle.first.map { HealthProblem.Subject.lock($0.from.resource.name) } ?? .store
-            self.add(.deadlock, of: subject, saying: "A deadlock: \(deadlock)", next: "holdfast graph")
-        }
-        var named: Set<Resource> = []
-        for blocker in locks.blockers where !blocker.isDeadlocked {
-            let (wait, hold) = (blocker.longestWait ?? blocker.holder.heldFor ?? .zero, blocker.holder.heldFor ?? .zero)
-            let standsStill =
-                wait > Self.longStandstill && (locks.newestHold(of: blocker.resource) ?? wait) > Self.longStandstill
-            guard standsStill || wait > Self.longWait || hold > Self.longHold, named.insert(blocker.resource).inserted
-            else { continue }
-            let (name, holder) = (blocker.resource.name, blocker.holder.owner?.description ?? blocker.holder.name)
-            let waiters = blocker.blocked == 1 ? "1 request has" : "\(blocker.blocked) requests have"
-            self.add(
-                .holderBlocks,
-                of: .lock(name),
-                saying: "\(holder) holds '\(name)', and \(waiters) waited for up to \(DurationText.short(wait))",
-                next: jobs.contains(blocker.resource) ? Self.adviceOnRun : Self.adviceOnHolder
-            )
-        }
-    }
-
-    /// Returns whether the store shows that a lock was granted lately, in whichever process.
-    func queueMoves(for lock: Resource) -> Bool {
-        guard case .seen(let locks, let coverage)? = self.locks, let hold = locks.newestHold(of: lock) else {
-            return false
-        }
-        // An old list does not show that the lock has passed on since.
-        return hold + coverage.age <= Self.longStandstill
-    }
 
     /// Adds the alerts whose cause was not observed otherwise.
     private mutating func add(_ alerts: [Alert]) {
@@ -192,12 +158,5 @@ package struct HealthVerdict: Sendable {
             self.add(kind, of: subject, saying: "The alert \(alert.name) fires: \(alert.summary)", next: alert.nextStep)
             self.problems[self.problems.count - 1].status = alert.severity == .critical ? .critical : .warning
         }
-    }
-}
-
-extension LockOverview {
-    /// Returns the time since the last grant of a lock that is still held; `nil` if the store does not know it.
-    fileprivate func newestHold(of lock: Resource) -> Duration? {
-        self.statuses[lock]?.holders.compactMap(\.heldFor).min()
     }
 }

@@ -65,6 +65,15 @@ package struct Observations: Sendable {
     /// Creates the observations of no parts.
     package init() {}
 
+    /// The reports whose calls count: those of running processes, of servers, and the final ones of the last minute.
+    var reports: [ProcessReport] {
+        let others = (self.caches?.value?.endedOrServing ?? []).filter {
+            $0.id != self.own?.id && $0.age < CallRules.memory
+        }
+        let all = (self.caches?.value?.processes ?? []) + others + [self.own].compactMap(\.self)
+        return all.map { $0.isFinal ? $0.aged : $0 }
+    }
+
     /// Returns the source of ``findings``, which is read more often while there are any.
     package static func setup(of locks: LockService) -> WatchedPart<[Finding]> {
         WatchedPart(every: { .seconds($0?.isEmpty == true ? 30 : 3) }, read: { await locks.setupProblems() })
@@ -106,5 +115,20 @@ package struct Observations: Sendable {
         } catch {
             return Observed(error)
         }
+    }
+}
+
+extension ProcessReport {
+    /// A final report as it stands now.
+    fileprivate var aged: ProcessReport {
+        var report = self
+        report.calls = self.calls?.mapValues { $0.aged(by: self.age) }
+        for (index, cache) in self.caches.enumerated() {
+            report.caches[index].recent = cache.recent?.aged(by: self.age)
+            report.caches[index].calls = cache.calls?.mapValues { $0.aged(by: self.age) }
+        }
+        // An incident does not tell how much of its time was left.
+        if self.age >= RecentCalls.window { report.incidents = nil }
+        return report
     }
 }

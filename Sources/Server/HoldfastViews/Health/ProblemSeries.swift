@@ -25,8 +25,6 @@ package struct ProblemSeries: Sendable {
 
     /// Twice the time after which an alert ends.
     private static let memory: Duration = .seconds(600)
-    /// For how long the failures of a process count after its end, until its successor has met the same cause.
-    private static let timeToRestart: Duration = .seconds(20)
     /// The most series of one kind.
     private static let capacity = 100
 
@@ -39,11 +37,11 @@ package struct ProblemSeries: Sendable {
     package mutating func update(with verdict: HealthVerdict, at now: ContinuousClock.Instant) {
         self.last = self.last.filter { now < $0.value.seenAt + Self.memory }
         var counts: [HealthProblem.Kind: Int] = [:]
-        for (key, last) in self.last {
-            let hasEnded = last.problem.witness.map { !verdict.processes.contains($0) } ?? false
-            if !hasEnded || now >= last.seenAt + Self.timeToRestart { self.last[key]?.problem.failures = 0 }
+        for key in self.last.keys {
+            self.last[key]?.problem.failures = 0
             counts[key.kind, default: 0] += 1
         }
+        let present = Set(verdict.problems.map(Key.init(of:)))
         for problem in verdict.problems where problem.kind != .checking {
             let key = Key(of: problem)
             if self.last[key]?.seenAt == now {
@@ -52,6 +50,9 @@ package struct ProblemSeries: Sendable {
                 self.last[key] = (problem, now)
             } else if counts[key.kind, default: 0] < Self.capacity {
                 counts[key.kind, default: 0] += 1
+                self.last[key] = (problem, now)
+            } else if let ended = self.last.keys.first(where: { $0.kind == key.kind && !present.contains($0) }) {
+                self.last[ended] = nil
                 self.last[key] = (problem, now)
             }
         }

@@ -49,7 +49,7 @@ enum Manual: CaseIterable, Sendable {
         case .slowChanges: ("Operations/Production.md", "a change can take up to 60 round trips")
         case .timedOutLoad:
             ("Cache/Sharing.md", "If the loading process is cancelled or times out, another one takes over")
-        case .lostLock: ("Operations/Monitoring.md", "one has lost a lock in the last minute")
+        case .lostLock: ("Operations/Monitoring.md", "if it was lost in the last minute")
         }
     }
 

@@ -66,7 +66,7 @@ struct JobsCommandTests {
                 holdfast jobs --run leap --for 2024-02-30T03:00:00Z; [ $? = 64 ] || exit 9
                 holdfast jobs --run leap --for 2024-02-29T03:00:00Z --force --wait; [ $? = 1 ] || exit 10
                 holdfast jobs | grep -q 'open for 2024-02-29T03:00:00Z: failed, Broken' || exit 11
-                holdfast jobs --dismiss leap --for '2024-02-29 03:00' && holdfast jobs --format json | grep -q '"open_times":..,' || exit 12
+                holdfast jobs --dismiss leap --for '2024-02-29 03:00' | grep -q 2024-02-29T03:00:00Z && holdfast jobs --format json | grep -q '"open_times":..,' || exit 12
                 holdfast jobs --cancel leap; [ $? = 1 ] || exit 13
                 grep '"action":"job.dismiss"' audit.log | grep -q 2024-02-29T03:00:00Z || exit 14
                 """#
@@ -76,5 +76,33 @@ struct JobsCommandTests {
         #expect(
             times.values.count == 3 && times.values[0] == times.values[1] && times.values[2].hasPrefix("2024-02-29 03")
         )
+    }
+
+    @Test func `why names the command that ends a run, and one command runs all open times`() async throws {
+        let directory = try TestDirectory()
+        let files = try TemporaryDirectory.make(prefix: "holdfast-jobs-")
+        defer { TemporaryDirectory.remove(files) }
+        let years = Collector<String>()
+        try await withHoldfast(url: "sqlite:\(files)/locks.db") { holdfast in
+            try holdfast.schedule("leap", every: .cron("0 3 29 2 *")) { run in
+                years.append(String("\(run.time)".prefix(4)))
+                if years.values.count == 1 { throw Broken() }
+                if years.values.count == 2 { try? await Task.sleep(for: .seconds(900)) }
+            }
+            try await eventually { try await !holdfast.locks.jobs().isEmpty }
+            let end = try await directory.script(
+                #"""
+                export HOLDFAST_STORE=sqlite:\#(files)/locks.db
+                holdfast jobs --run leap --for 2024-02-29T03:00:00Z --force --wait; [ $? = 1 ] || exit 1
+                holdfast jobs --run leap --for 2020-02-29T03:00:00Z --force || exit 2
+                holdfast why leap | grep -q "holdfast jobs --cancel 'leap'" || exit 3
+                holdfast jobs --cancel leap | grep -q 'its time is open' || exit 4
+                holdfast doctor --health > health; head -n 1 health | grep -q "The job 'leap'" || exit 5
+                holdfast jobs --catch-up leap && holdfast jobs --catch-up leap || exit 6
+                """#
+            )
+            #expect(end == .exited(0), "\(directory.text("said"))")
+        }
+        #expect(years.values == ["2024", "2020", "2020", "2024"])
     }
 }

@@ -50,7 +50,7 @@ struct TwoURLsTests {
         let doctor = try await self.run("doctor", variables: both)
         #expect(doctor.status == 0)
         #expect(doctor.output.contains("ensemble: zookeeper://") && doctor.output.contains("caches: redis://"))
-        #expect(doctor.output.contains("depend on the single server") && !doctor.output.contains("are not seen"))
+        #expect(doctor.output.contains("depend on the single server"))
         let top = try await self.run("top", "--list", "caches", "--count", "1", variables: both)
         #expect(top.output.contains("prices"), "\(top.errors)")
 

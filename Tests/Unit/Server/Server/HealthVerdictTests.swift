@@ -125,7 +125,8 @@ struct HealthVerdictTests {
     @Test func `a verdict without processes says what it cannot see`() throws {
         let verdict = try Self.verdict { $0.caches = nil }
         #expect(verdict.status == .well && verdict.textIfWell.contains("not seen"))
-        #expect(try Self.verdict { _ in }.blindSpot == nil)
+        #expect(try Self.verdict { _ in }.textIfWell.contains("No process reports"))
+        #expect(try Self.verdict { try $0.process() }.textIfWell.contains("1 process reports"))
     }
 
     @Test func `an error of any type is shown`() throws {
@@ -133,8 +134,8 @@ struct HealthVerdictTests {
         #expect(verdict.problems.map(\.kind) == [.unchecked])
     }
 
-    @Test(arguments: [(3, 0, []), (3, 20, [HealthProblem.Kind.requestsFail]), (40, 0, [.requestsFail])])
-    func `overdue requests are excused while the store shows that their queue moves`(
+    @Test(arguments: [(3, 0, []), (3, 30, [HealthProblem.Kind.requestsFail]), (40, 0, [.requestsFail])])
+    func `overdue requests of 0.5 are excused while the store shows that their queue moves`(
         held: Int,
         ageOfList: Int,
         kinds: [HealthProblem.Kind]
@@ -175,11 +176,42 @@ struct HealthVerdictTests {
     func `an open time is a warning only for a job that makes up for times`(makesUp: Bool) throws {
         var record = JobRecord(run: JobRecord.Run(time: 600, outcome: .succeeded))
         record.makesUp = makesUp
-        record.times.open = [.init(time: 0, reason: .missed)]
+        record.times.open = [OpenRange(times: 0...0, reason: .missed)]
         let verdict = try Self.verdict { [record] in
             $0.jobs = .seen([JobStatus(name: "sync", record: record, isRunning: false, now: 700)])
         }
         #expect(verdict.problems.map(\.kind) == (makesUp ? [.jobOpenTimes] : []) && verdict.status != .critical)
+    }
+
+    @Test(arguments: [true, false])
+    func `times that pass during a run alert while it hangs, and not after its success`(hangs: Bool) throws {
+        var record = JobRecord(run: JobRecord.Run(time: 0, outcome: hangs ? nil : .succeeded), due: hangs ? 0 : 120)
+        record.next = hangs ? 30 : 120
+        record.makesUp = true
+        record.times.open = [OpenRange(times: 30...30, reason: .missed, isSkipped: true)]
+        let problems = try Self.verdict { [record] in
+            $0.jobs = .seen([JobStatus(name: "sync", record: record, isRunning: hangs, now: 100)])
+        }.problems
+        let command =
+            hangs ? "`holdfast jobs --cancel 'sync'`" : "`holdfast jobs --run 'sync' --for 1970-01-01T00:00:30Z`"
+        #expect(problems.map(\.failures) == [hangs ? 1 : 0] && problems[0].nextStep.contains(command))
+    }
+
+    @Test(arguments: [(1, 0), (2, 1)])
+    func `a frequent job that keeps failing alerts although it has retries left`(earlier: Int, failures: Int) throws {
+        var record = JobRecord(run: JobRecord.Run(time: 0, outcome: .failed), due: 0)
+        record.run?.earlierAttempts = earlier
+        record.run?.retryAt = 200
+        record.times.open = [OpenRange(times: 30...30, reason: .missed, isSkipped: true)]
+        let verdict = try Self.verdict { [record] in
+            $0.jobs = .seen([JobStatus(name: "sync", record: record, isRunning: false, now: 100)])
+        }
+        #expect(verdict.problems.map(\.failures) == [failures])
+    }
+
+    @Test func `work that has outlived its lost lock is one problem`() throws {
+        let verdict = try Self.verdict { try $0.process(#""incidents":{"lost":"stock","outlived":"stock"},"#) }
+        #expect(verdict.problems.map(\.kind) == [.workOutlivedLease])
     }
 
     @Test func `a run is late a minute after the time of the next one`() throws {
@@ -253,7 +285,7 @@ struct HealthVerdictTests {
                 #expect(try subjects() == (wait == .zero ? [] : [.lock("stock")]))
             }
             await holder.release()
-            try await clock.sleep(for: .seconds(11))
+            try await clock.sleep(for: .seconds(60))
             #expect(try subjects().isEmpty)
             service.cancel()
             _ = await service.result
@@ -285,10 +317,10 @@ struct HealthVerdictTests {
 
     @Test func `one failure in a busy process is no problem`() {
         var calls = OutcomeCounter()
-        calls.succeeded = 500
-        calls.fail(with: nil, at: 100_000_000_000)
+        for _ in 0..<50 { calls.succeed(at: 99_000_000_000) }
+        calls.fail(with: "error", at: 100_000_000_000)
         #expect(calls.recent(at: 101_000_000_000).isFailing)
-        calls.succeeded += 5
+        calls.succeed(at: 100_000_000_000)
         #expect(!calls.recent(at: 101_000_000_000).isFailing)
     }
 }

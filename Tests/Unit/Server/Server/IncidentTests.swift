@@ -180,18 +180,22 @@ struct IncidentTests {
         }
     }
 
-    @Test func `a queue that grows behind holders that each hang until a timeout sends an alert`() throws {
+    @Test(arguments: [2, 8, 30], [nil, Duration.seconds(600)])
+    func `a queue that grows sends an alert, whatever its steps take`(step: Int, limit: Duration?) throws {
         try Scene.play { scene in
-            scene.clients { _ in try await scene.hold("warehouse", for: .seconds(30)) }
+            scene.clients { _ in
+                try await scene.hold("warehouse", for: .seconds(step), options: LockOptions(waitLimit: limit))
+            }
             let alerts = try await scene.watch().alerts
             #expect(alerts.map(\.labels["subject"]) == ["lock warehouse"])
         }
     }
 
-    @Test func `a queue of long holds sends no alert`() throws {
+    @Test(arguments: [15.5, 30, 90])
+    func `workers that take turns are well`(hold: Double) throws {
         try Scene.play { scene in
-            for _ in 0..<6 { scene.start { while true { try await scene.hold("imports", for: .seconds(15.5)) } } }
-            try await scene.clock.sleep(for: .seconds(16))
+            for _ in 0..<6 { scene.start { while true { try await scene.hold("imports", for: .seconds(hold)) } } }
+            try await scene.clock.sleep(for: .seconds(hold + 0.5))
             #expect(try await scene.watch().kinds.isEmpty)
         }
     }
@@ -209,16 +213,20 @@ struct IncidentTests {
         }
     }
 
-    @Test func `the requests of several processes for one lock add up`() throws {
+    @Test func `replicas that wait for one migration are one problem, without an alert`() throws {
         try Scene.play { scene in
             scene.clients(count: 2) { _ in try await scene.hold("stock") }
             try await scene.clock.sleep(for: .seconds(20))
             var seen = Observations()
-            seen.caches = .seen(TierStatus(processes: Array(repeating: scene.caches.reportForOperators(), count: 4)))
+            var replicas = Array(repeating: scene.caches.reportForOperators(), count: 4)
+            for index in replicas.indices { replicas[index].name = "shop[\(index)]" }
+            seen.caches = .seen(TierStatus(processes: replicas))
+            seen.locks = .seen(LockOverview([try await scene.locks.status(of: "stock")]))
+            #expect(HealthVerdict(seen).problems.map { $0.nextStep.contains("`holdfast why 'stock'`") } == [true])
             var series = ProblemSeries()
             series.update(with: HealthVerdict(seen), at: scene.clock.now)
             #expect(
-                series.samples(namingLocks: false).map { "\($0.labels["subject"] ?? ""): \($0.value)" } == ["lock: 4.0"]
+                series.samples(namingLocks: false).map { "\($0.labels["subject"] ?? ""): \($0.value)" } == ["lock: 1.0"]
             )
         }
     }
@@ -244,8 +252,10 @@ struct IncidentTests {
     @Test func `waits that callers have asked for, and queues that move, are well`() throws {
         try Scene.play { scene in
             let cache = try scene.cache(.through(SlowWriter(clock: scene.clock, duration: .seconds(2))))
-            scene.clients { _ in try await cache.writeToSource(0, for: 1) }
-            scene.clients { _ in try await scene.hold("queue", for: .seconds(4)) }
+            for _ in 0..<50 {
+                scene.start { try await cache.writeToSource(0, for: 1) }
+                scene.start { try await scene.hold("queue", for: .seconds(4)) }
+            }
             scene.clients(count: 5) { _ in
                 try await scene.hold("patient", options: LockOptions(waitLimit: .seconds(600)))
             }
@@ -264,26 +274,51 @@ struct IncidentTests {
         }
     }
 
-    @Test(arguments: [(restarts: true, alerts: 1), (restarts: false, alerts: 0)])
-    func `the failures of a process count until its successor has met their cause`(restarts: Bool, alerts: Int) throws {
+    @Test func `callers that leave a tenth of the slow loads send no alert`() throws {
         try Scene.play { scene in
-            scene.clients(count: 5) { _ in try await scene.hold("stock") }
-            let calm = scene.caches.reportForOperators()
-            try await scene.clock.sleep(for: .seconds(20))
-            let hanging = scene.caches.reportForOperators()
-            let pause = restarts ? [] : [calm]
-            var series = ProblemSeries()
-            var evaluator = AlertEvaluator(rules: AlertRule.health, interval: .seconds(15))
-            var sent = 0
-            for processes in [[hanging], [hanging], pause, [hanging], [hanging], pause] {
-                try await scene.clock.sleep(for: .seconds(15))
-                var seen = Observations()
-                seen.caches = .seen(TierStatus(processes: processes))
-                series.update(with: HealthVerdict(seen), at: scene.clock.now)
-                sent += evaluator.evaluate(series.samples(namingLocks: true), at: scene.clock.now, date: .now).count
+            let cache = try scene.cache()
+            scene.clients(leavingAfter: .seconds(2)) { number in
+                _ = try await cache.value(for: number) {
+                    try await scene.clock.sleep(for: .seconds(number.isMultiple(of: 10) ? 3 : 1))
+                    return 1
+                }
             }
-            #expect(sent == alerts)
+            #expect(try await scene.watch().alerts.isEmpty)
         }
+    }
+
+    @Test func `the failures of a process outlive it by a minute`() throws {
+        try Scene.play { scene in
+            scene.clients(count: 2) { _ in try await scene.hold("stock", options: LockOptions(waitLimit: .seconds(3))) }
+            try await scene.clock.sleep(for: .seconds(5))
+            var last = scene.caches.reportForOperators()
+            last.ended = true
+            last.uptime = 5
+            let subjects = [50, 61].map { (age: Int) in
+                last.age = .seconds(age)
+                var status = TierStatus()
+                status.endedOrServing = [last]
+                var seen = Observations()
+                seen.caches = .seen(status)
+                return HealthVerdict(seen).problems.map(\.subject)
+            }
+            #expect(subjects == [[.lock("stock")], []])
+        }
+    }
+
+    @Test(arguments: [(uptime: 20.0, replicas: 0, alerts: 0), (20, 1, 1), (600, 0, 1)])
+    func `the silence of a short tool sends no alert, unlike that of a service`(
+        uptime: Double,
+        replicas: Int,
+        alerts: Int
+    ) throws {
+        var report = try CacheService().reportForOperators()
+        report.uptime = uptime
+        var status = TierStatus(processes: Array(repeating: report, count: replicas))
+        status.silent = [report]
+        var seen = Observations()
+        seen.caches = .seen(status)
+        #expect(HealthVerdict(seen).problems.map(\.failures) == [alerts])
     }
 
     @Test func `each failing job has its own alert, which ends with its problem`() throws {

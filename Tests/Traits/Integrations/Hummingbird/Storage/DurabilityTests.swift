@@ -66,7 +66,7 @@ struct DurabilityTests {
         #expect(caches.recentStorageCalls.isEmpty)
         tier.fault = .fail
         _ = try? await driver.get(key: "code", as: Int.self)
-        #expect(caches.recentStorageCalls["storage"]?.isFailing == true)
+        #expect(caches.recentStorageCalls["storage"]?.endsInFailure == true)
     }
 
     private func checkRaces(of driver: HoldfastPersistDriver) async throws {

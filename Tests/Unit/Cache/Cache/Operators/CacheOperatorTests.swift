@@ -346,7 +346,8 @@ struct CacheOperatorTests {
     @Test func `failing loads are reported at the first look, until loads succeed again`() throws {
         try self.withStage { stage in
             func failed() async throws -> [UInt32] {
-                try await stage.watch(for: 4).processes.compactMap { $0.caches[0].recent?.failed }.sorted()
+                try await stage.watch(for: 4).processes.map { $0.caches[0].recent?.failures?.sinceSuccess ?? 0 }
+                    .sorted()
             }
             for key in 0..<100 { try await stage.shops[0].read("good/\(key)") }
             for key in 0..<3 {
@@ -376,7 +377,41 @@ struct CacheOperatorTests {
             #expect(try await caches.status().silent.count == 1, "a pause of the observer changes nothing")
             let successor = try await Shop(tier.inner, bus: bus, clock: clock)
             #expect(try await stage.watch(for: 10).status.silent.isEmpty)
-            for shop in [shops[0], successor] { await shop.stop() }
+            await successor.stop()
+            #expect(
+                try await stage.watch(for: 30).status.silent.isEmpty,
+                "the successor has ended the silence for good"
+            )
+            await shops[0].stop()
+        }
+    }
+
+    @Test func `a program that fails at each start is a loop, until it ends well`() throws {
+        try simulate { clock in
+            let tier = OpenTier(clock)
+            let caches = TierOperator(tier: tier, clock: clock)
+            func run(throwing error: (any Error)?) async throws -> TierStatus {
+                let locks = try LockService(store: MemoryStore(clock: clock), clock: clock)
+                let service = try HoldfastService(
+                    locks: locks,
+                    caches: CacheService(tier: tier, locks: locks, clock: clock)
+                )
+                try? await withHoldfast(service) { _ in
+                    #expect(try await ReportExchange(tier)?.reports().count { $0.ended != true } == 1)
+                    if let error { throw error }
+                }
+                try await clock.sleep(for: .seconds(5))
+                return try await caches.status()
+            }
+            #expect(try await run(throwing: CancellationError()).endedOrServing.isEmpty)
+            for loop in [nil, nil, 3] {
+                let status = try await run(throwing: PermanentWriteFailure("secret"))
+                #expect(
+                    status.failed.map(\.error) == ["PermanentWriteFailure"] && status.crashLoops.first?.crashes == loop
+                )
+            }
+            let mended = try await run(throwing: nil)
+            #expect(mended.failed.isEmpty && mended.crashLoops.isEmpty)
         }
     }
 

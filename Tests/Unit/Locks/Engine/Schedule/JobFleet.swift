@@ -41,6 +41,20 @@ struct JobFleet: Sendable {
         self.bench.store.script.withLock { $0.timeOfDay = { [clock = self.bench.clock] in clock.sinceEpoch } }
     }
 
+    /// The stored record, as a backup would have it.
+    var backup: StoredJob? { get async throws { try await self.bench.store.job(named: "job") } }
+
+    /// Replaces the record by an older one, or by none, as soon as no run is in progress.
+    func restore(_ backup: StoredJob?) async throws {
+        try await self.bench.locks.withLock("job") { lease in
+            let removal = try await StoredJob("", after: self.backup, token: lease.fencingToken)
+            _ = try await self.bench.store.write(removal, under: lease.core.key, keptFor: .zero)
+            if let backup {
+                _ = try await self.bench.store.write(backup, under: lease.core.key, keptFor: .seconds(Self.day))
+            }
+        }
+    }
+
     func sleep(until time: Int64) async throws { try await self.bench.sleep(.seconds(time - self.now)) }
 
     /// Runs a replica until a time.

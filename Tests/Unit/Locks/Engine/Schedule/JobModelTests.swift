@@ -14,7 +14,7 @@ import FoundationEssentials
 import Foundation
 #endif
 
-@Suite("Jobs under random failures, pauses, requests, outages and clocks", .timeLimit(.minutes(15)))
+@Suite("Jobs under random failures, pauses, requests, outages, restores and clocks", .timeLimit(.minutes(15)))
 struct JobModelTests {
     /// Two hours of a job of every five minutes, with what its work and its operator have seen.
     private final class Trial: Sendable {
@@ -49,7 +49,7 @@ struct JobModelTests {
             try await self.fleet.replica(Self.line, options: self.options, until: 1810, work: self.succeed)
             async let first: Void = self.comeAndGo()
             async let second: Void = self.comeAndGo()
-            try await self.operate()
+            try await self.operate(until: Self.end)
             _ = try await (first, second)
             try await self.fleet.replica(
                 Self.line,
@@ -69,7 +69,40 @@ struct JobModelTests {
             }
         }
 
-        @Sendable private func succeed(_ run: ScheduledRun) {
+        /// Lets the store go back again and again, beside one replica that stays and others that come and go.
+        func runWithRestores() async throws {
+            let work: ScheduledJob.Work = { run in
+                guard self.random(in: 0...3) > 0 else { throw JobFleet.Broken() }
+                try self.succeed(run)
+            }
+            try await self.fleet.replica(Self.line, options: self.options, work: work) { _ in
+                var backups: [StoredJob?] = [nil]
+                while self.fleet.now < Self.end {
+                    let end = self.fleet.now + self.random(in: 1...900)
+                    try await self.fleet.replica(Self.line, options: self.options, work: work) { _ in
+                        try await self.operate(until: end)
+                    }
+                    backups.append(try await self.fleet.backup)
+                    // The replica that stays can vouch only for what it has seen.
+                    try await self.fleet.bench.sleep(Scheduler.lookInterval * 2)
+                    try await self.fleet.restore(backups[Int(self.random(in: 0...Int64(backups.count - 1)))])
+                    try await self.fleet.bench.sleep(Scheduler.lookInterval * 2)
+                    let state = try await self.fleet.control.read()
+                    for time in stride(from: 1800, through: self.fleet.now, by: 300) {
+                        let count = self.successes.values.count { $0 == time }
+                        #expect(count <= 1, "\(time) has succeeded twice")
+                        #expect(
+                            state.fate(of: JobFleet.midnight + time) != (count == 0 ? .succeeded : .notSucceeded),
+                            "\(time)"
+                        )
+                    }
+                }
+            }
+        }
+
+        @Sendable private func succeed(_ run: ScheduledRun) throws {
+            // A run that was cancelled has not succeeded.
+            try Task.checkCancellation()
             self.successes.append(Int64(run.time.timeIntervalSince1970) - JobFleet.midnight)
         }
 
@@ -84,7 +117,7 @@ struct JobModelTests {
                     // A transaction needs the store and the lock.
                     try run.lease.checkValid()
                     guard self.random(in: 0...3) > 0, outages.values.last != true else { throw JobFleet.Broken() }
-                    self.succeed(run)
+                    try self.succeed(run)
                 }
                 try await self.fleet.replica(Self.line, options: self.options, ahead: ahead, work: work) { host in
                     try await self.fleet.bench.sleep(.seconds(self.random(in: 1...900)))
@@ -100,9 +133,9 @@ struct JobModelTests {
             }
         }
 
-        private func operate() async throws {
+        private func operate(until end: Int64) async throws {
             let control = self.fleet.control
-            while self.fleet.now < Self.end {
+            while self.fleet.now < end {
                 try await self.fleet.bench.sleep(.seconds(self.random(in: 1...300)))
                 let time = self.random(in: 6...self.fleet.now / 300) * 300
                 do {
@@ -129,5 +162,10 @@ struct JobModelTests {
     @Test(arguments: 0..<Trials.count(quick: UInt64(8), thorough: 400))
     func `each time has succeeded once, is open, was paused or was dismissed`(seed: UInt64) throws {
         try JobFleet.run { try await Trial($0, seed: seed).run() }
+    }
+
+    @Test(arguments: 0..<Trials.count(quick: UInt64(8), thorough: 400))
+    func `after restores, the record says of each time the truth or nothing`(seed: UInt64) throws {
+        try JobFleet.run { try await Trial($0, seed: seed).runWithRestores() }
     }
 }

@@ -80,12 +80,13 @@ struct OpenTimeTests {
                 #expect(try await self.run(3000, in: fleet) == nil)
                 try await fleet.sleep(until: 4300)
                 #expect(try await self.run(3000, in: fleet) == .succeeded)
+                #expect(try await self.run(1200, in: fleet, isForced: true) == .succeeded)
             }
             #expect(fleet.runs.values == [1800, 3600, 2400, 1200, 3000, 4200])
         }
     }
 
-    @Test func `beyond the limit missed times are counted, and a job without retries stays quiet`() throws {
+    @Test func `beyond the listed ones missed times stay open, and a job without retries stays quiet`() throws {
         try JobFleet.run { fleet in
             try await fleet.replica("* * * * *", until: 1810) { _ in throw JobFleet.Broken() }
             try await fleet.sleep(until: 1800 + 101 * 60)
@@ -93,11 +94,12 @@ struct OpenTimeTests {
                 let status = try await fleet.status
                 #expect(
                     status.openTimes.count == TimeAccount.limit
-                        && status.record.times.unlisted == 101 - TimeAccount.limit
+                        && status.openCount == 101
                 )
                 #expect(status.openTimes.first?.reason == .failed && !status.owesTimes && !status.isOverdue)
-                #expect(try await self.run(1860, in: fleet) == .outcomeUnknown)
-                #expect(try await fleet.control.dismiss(nil) == 101)
+                for time: Int64 in [1920, 1860] { #expect(try await self.run(time, in: fleet) == nil) }
+                #expect(try await self.run(1920, in: fleet, isForced: true) == .succeeded)
+                #expect(try await fleet.control.dismiss(nil) == 99)
                 await #expect(throws: JobControl.Refusal.self) { try await fleet.control.dismiss(nil) }
             }
         }
@@ -139,6 +141,75 @@ struct OpenTimeTests {
                 ahead: { -300 },
                 during: { _ async throws in #expect(try await fleet.status.record.times.open == []) }
             )
+        }
+    }
+
+    @Test func `a record that 0.5 has rewritten calls no open time a success`() throws {
+        try JobFleet.run { fleet in
+            try await fleet.replica("* * * * *", until: 1810 + 40 * 60) { _ in throw JobFleet.Broken() }
+            try await fleet.sleep(until: 1800 + 100 * 60)
+            let record = try await fleet.status.record
+            #expect(record.times.open.map(\.count) == [41, 59])
+            let fields = record.content.split(separator: "\t", omittingEmptySubsequences: false).prefix(37)
+            let old = JobState(record: JobRecord(StoredJob(fields.joined(separator: "\t"), after: nil, token: .zero)))
+            #expect(old.record.times.open.count == 32 && old.record.times.forgotten == 68)
+            #expect((30..<130).allSatisfy { old.fate(of: JobFleet.midnight + Int64($0) * 60) != .succeeded })
+        }
+    }
+
+    @Test func `a time that no process has written down stays open beyond a week`() throws {
+        try JobFleet.run { fleet in
+            try await fleet.replica("0 3 1 * *", options: .init(retries: 1), until: 1810)
+            try await fleet.sleep(until: 9 * day)
+            #expect(try await fleet.open == [3 * hour])
+        }
+    }
+
+    @Test(arguments: [("0 18 * * *", "0 9 * * *"), ("0 3 28 * *", "0 9 1 * *")], [MissedRuns.skip, .runLast])
+    func `a job that is moved to a time that has passed owes that time`(
+        lines: (old: String, new: String),
+        missed: MissedRuns
+    ) throws {
+        try JobFleet.run { fleet in
+            try await fleet.replica(lines.old, until: 1900)
+            try await fleet.sleep(until: 12 * hour)
+            try await fleet.replica(lines.new, options: ScheduleOptions(missed: missed), until: 12 * hour + 100)
+            #expect(try await fleet.open + fleet.runs.values == [9 * hour])
+            #expect(try await fleet.status.isOverdue == (missed == .skip))
+        }
+    }
+
+    // MARK: - Restores
+
+    @Test(arguments: [false, true])
+    func `after a restore no success is missed, even if a new process has written first`(hasNewcomer: Bool) throws {
+        try JobFleet.run { fleet in
+            let work: ScheduledJob.Work = { _ in if fleet.runs.values.count == 3 { throw JobFleet.Broken() } }
+            try await fleet.replica("*/10 * * * *", work: work) { host in
+                let backup = try await fleet.backup
+                try await fleet.sleep(until: 3700)
+                host.store.cutOff()
+                try await fleet.restore(backup)
+                if hasNewcomer { try await fleet.replica("*/10 * * * *", until: 7300) }
+                host.store.join()
+                try await fleet.sleep(until: fleet.now + 60)
+                #expect(try await fleet.open == [3000])
+                #expect(try await self.run(2400, in: fleet) == .outcomeUnknown)
+                #expect(Set(fleet.runs.values).count == fleet.runs.values.count)
+                #expect(try await self.run(2400, in: fleet, isForced: true) == nil)
+            }
+        }
+    }
+
+    @Test func `a request that was checked against a restored record is not taken`() throws {
+        try JobFleet.run { fleet in
+            try await fleet.replica("*/10 * * * *") { _ in
+                let backup = try await fleet.backup
+                try await fleet.sleep(until: 3100)
+                try await fleet.restore(backup)
+                #expect(try await self.run(2400, in: fleet) != nil)
+            }
+            #expect(fleet.runs.values == [1800, 2400, 3000])
         }
     }
 
@@ -263,6 +334,18 @@ struct OpenTimeTests {
                 #expect(try await fleet.status.state == "succeeded")
             }
             try await other
+        }
+    }
+
+    @Test(arguments: [nil, Duration.seconds(20)])
+    func `a run that returns after its cancellation has not succeeded`(atMost: Duration?) throws {
+        try JobFleet.run { fleet in
+            let work: ScheduledJob.Work = { _ in try? await fleet.sleep(until: hour) }
+            try await fleet.replica("30 0 * * *", options: ScheduleOptions(atMost: atMost), work: work) { _ in
+                if atMost == nil { _ = try await fleet.control.cancel(by: "ops") }
+                try await fleet.sleep(until: 1900)
+            }
+            #expect(try await fleet.status.openTimes.map(\.reason) == [atMost == nil ? .failed : .timedOut])
         }
     }
 

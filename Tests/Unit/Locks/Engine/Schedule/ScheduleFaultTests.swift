@@ -138,7 +138,7 @@ struct ScheduleFaultTests {
         }
     }
 
-    @Test("A run that returns after its cancellation is completed; one that throws is not", arguments: [true, false])
+    @Test("A run that a shutdown has cancelled is restarted, whether it returns or throws", arguments: [true, false])
     func shutdown(returns: Bool) throws {
         try self.withHosts { bench, other, hourly in
             let first = try hourly.start(on: bench) { _ in
@@ -150,7 +150,7 @@ struct ScheduleFaultTests {
             try await self.stop(first)
             try await bench.sleep(.seconds(10))
             try await self.stop(second)
-            #expect(hourly.runs.values == (returns ? [0] : [0, 0]))
+            #expect(hourly.runs.values == [0, 0])
         }
     }
 

@@ -291,10 +291,14 @@ struct ScheduleRecordTests {
         record.window = 600
         record.makesUp = true
         record.times = TimeAccount(
-            open: [.init(time: 2, reason: .missed), .init(time: 4, reason: .timedOut, error: "a b, 3")],
-            unlisted: 7,
+            open: [
+                OpenRange(times: 1...2, count: 2, reason: .missed, isSkipped: true, schedule: "every 1s"),
+                OpenRange(times: 4...4, reason: .timedOut, error: "a b; 3"),
+            ],
+            forgotten: 7,
             accounted: 1..<9,
-            excused: [3..<4, 5..<7]
+            excused: [3..<4, 5..<7],
+            madeUp: [0..<1]
         )
         record.request = .init(id: FencingToken(rawValue: 11), openUntil: 12, time: 13, outcome: .failed, error: "e")
         for rest in ["", "\tmore"] {
@@ -305,7 +309,7 @@ struct ScheduleRecordTests {
         let old = record.content.split(separator: "\t", omittingEmptySubsequences: false).prefix(31).joined(
             separator: "\t"
         )
-        #expect(JobRecord(StoredJob(old, after: nil, token: .zero)).times.open.map(\.time) == [4])
+        #expect(JobRecord(StoredJob(old, after: nil, token: .zero)).times.open.map(\.times) == [4...4])
         #expect(JobRecord(StoredJob("x\t\t-9223372036854775808\ty", after: nil, token: .zero)) == JobRecord())
     }
 }
