@@ -134,13 +134,13 @@ server-faults: ## Test the HTTP clients with each store, two servers behind ngin
 	@PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" python3 -B Tests/Traits/Server/Server/Clients/proxy.py
 	@PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Tests/Traits/Server/Server/Outage/run
 
-faults: ## Kill, stop and cut off servers, and measure (ONLY=redis,zookeeper,…; WRITE=yes updates Docs/Internals/Faults.md)
+faults: ## Kill, stop and cut off servers, and measure (ONLY=redis,zookeeper,…)
 	@.ci/bootstrap $(LIBRARIES) $(COMPRESSIONS) $(SERVERS) $(FAULTS)
 	@SWIFT="$(SWIFT)" TRAITS="$(TRAITS)" Tests/Faults/run
 
 # What `make chaos` and `make mutants` need, and where they write their tables.
 CHAOS_SERVERS := redis-server postgresql pgbouncer $(ZOOKEEPER)
-CHAOS_PAGE := $(if $(filter yes,$(WRITE)),Docs/Internals/Testing.md)
+CHAOS_PAGE := $(if $(filter yes,$(WRITE)),Tests/Chaos/README.md)
 
 # The URL can contain a password, so it is not an argument, and `make` must not expand a `$` in it.
 unexport STORE
@@ -163,7 +163,7 @@ soak: ## Judge a service that uses all parts together, under faults and pressure
 	done
 	@exec "$(TRAITS_BUILD)/debug/HoldfastChaos" soak .build-soak/release/SoakShop "$(TRAITS_BUILD)/debug/holdfast" \
 		"ONLY=$(ONLY)" "SEED=$(SEED)" "DURATION=$(DURATION)" "DAYS=$(DAYS)" "PRESSURE=$(PRESSURE)" "FROM=$(FROM)" \
-		PAGE=$(if $(filter yes,$(WRITE)),Docs/Internals/Testing.md)
+		PAGE=$(if $(filter yes,$(WRITE)),Tests/Chaos/Soak/README.md)
 
 check-soak: ## Run that service on PostgreSQL with the checks that hold at any speed, after `make traits ALSO=fault,soak` (2 minutes)
 	@exec "$(TRAITS_BUILD)/debug/HoldfastChaos" soak "$(TRAITS_BUILD)/debug/SoakShop" "$(TRAITS_BUILD)/debug/holdfast" \

@@ -390,7 +390,7 @@ if kinds.contains("fault") || kinds.contains("trait") {
     let uses: Uses = cache + tiers + ["HoldfastTesting", "CacheTestSupport"]
     package.targets.append(program("CacheWorker", uses: uses, at: "Tests/Support/CacheWorker"))
     let chaos = program("HoldfastChaos", uses: uses + stores + ["PostgresTestSupport", "ShopAPI"], at: "Tests/Chaos")
-    chaos.exclude = ["mutants.py", "Soak/API", "Soak/C", "Soak/Service", "Soak/compile"]
+    chaos.exclude = ["README.md", "mutants.py", "Soak/API", "Soak/C", "Soak/README.md", "Soak/Service", "Soak/compile"]
     package.targets += [chaos, .target(name: "ShopAPI", path: "Tests/Chaos/Soak/API", swiftSettings: strict())]
     tests("Tool/Soak", .trait, uses: ["HoldfastChaos", "ShopAPI"])
 }

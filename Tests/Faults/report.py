@@ -1,20 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Prints what the fault tests measured as a table, and writes it into a page of the documentation.
+"""Prints what the fault tests measured as a table.
 
-Usage: report.py REPORT [--write PAGE [--keep]]
-
---keep leaves the rows in the page that were not measured this time.
+Usage: report.py REPORT
 
 REPORT has a line for each measured time: row, module, test, what was measured, bar, median and worst in ms, tries and
 verdict, separated by tabs (Tests/Support/Common/FaultRow.swift). Exits with 1 when a verdict is not "kept".
 """
 
-import os
 import re
 import sys
 from pathlib import Path
 
-BEGIN, END = "<!-- table of make faults: begin -->", "<!-- table of make faults: end -->"
 # The order of the chapters: holders, Redis, PostgreSQL, ZooKeeper, network, cache, deadlocks.
 CHAPTERS = "HRPZNCDS"
 SEVERITY = ["kept", "slow", "broken"]
@@ -62,34 +58,11 @@ def table(measurements):
     return cells
 
 
-def write(page, cells, keep):
-    text = Path(page).read_text(encoding="utf-8")
-    before, _, rest = text.partition(BEGIN)
-    table_before, marker, after = rest.partition(END)
-    if not marker:
-        sys.exit(f"report.py: {page} has no markers for the table ({BEGIN} … {END})")
-    if keep:
-        written = [
-            tuple(cell.strip().replace("\\|", "|") for cell in re.split(r"(?<!\\)\|", line)[1:-1])
-            for line in table_before.splitlines()
-            if line.startswith("| ") and not line.startswith("| row ")
-        ]
-        measured = {line[:2] for line in cells}
-        rows = cells[1:] + [line for line in written if line[:2] not in measured]
-        cells = cells[:1] + sorted(rows, key=lambda line: (order(line[0]), line[1]))
-    lines = ["| " + " | ".join(cell.replace("|", "\\|") for cell in line) + " |" for line in cells]
-    lines.insert(1, "|---" * len(cells[0]) + "|")
-    note = f"`make faults` on {os.cpu_count()} cores:"
-    Path(page).write_text(f"{before}{BEGIN}\n{note}\n\n" + "\n".join(lines) + f"\n{END}{after}", encoding="utf-8")
-
-
 def main(arguments):
     cells = table(read(arguments[0]))
     widths = [min(90, max(len(line[column]) for line in cells)) for column in range(len(cells[0]))]
     for line in cells:
         print("  ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip())
-    if arguments[1:2] == ["--write"]:
-        write(arguments[2], cells, keep=arguments[3:4] == ["--keep"])
     return any(not line[5].startswith("kept") for line in cells[1:])
 
 

@@ -26,7 +26,8 @@ enum Manual: CaseIterable, Sendable {
         case .keyInUse: ("Frameworks/Hummingbird.md", "is being handled by any process | 409 with `Retry-After`")
         case .ownRemoval: ("Cache/Sharing.md", "that process returns no older value")
         case .emptiedTier: ("Stores/PostgreSQL.md", "A crash or a failover empties them, which costs loads")
-        case .recovery: ("Internals/Testing.md", "Reads for 5 s after a fault, and work under a lock for one lease")
+        case .recovery:
+            ("Internals/Testing.md", "after a fault, reads may fail for 5 s, and work under a lock for one lease")
         case .restartedRun:
             ("Locks/Jobs.md", "If a deployment, a crash or a lost lock interrupts a run, any replica starts it again")
         case .jitter: ("Cache/Cache.md", "The cache shortens each TTL by up to 10 % at random")

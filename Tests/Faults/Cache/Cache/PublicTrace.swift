@@ -12,7 +12,7 @@ enum PublicTrace {
     static let directory: String? = getenv("HOLDFAST_TRACES").map { String(cString: $0) }
 
     /// The comment of a test that is skipped without them.
-    static let hint: Comment = "HOLDFAST_TRACES names no directory of public traces; see Docs/Internals/Testing.md"
+    static let hint: Comment = "HOLDFAST_TRACES names no directory of public traces; see Benchmarks/README.md"
 
     /// Reads all requests of a trace.
     static func read(_ name: String, _ format: TraceFormat) throws -> [TraceRequest] {

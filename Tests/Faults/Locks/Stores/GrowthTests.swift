@@ -16,7 +16,7 @@ import RedisTestSupport
 import Synchronization
 import Testing
 
-/// Uses many names once each, and prints what the store contains meanwhile and afterwards, as rows for `Testing.md`.
+/// Uses many names once each, and prints what the store contains meanwhile and afterwards, for Benchmarks/README.md.
 ///
 /// `HOLDFAST_NAMES` is the number of names.
 @Suite("Names that are used once", .fault, .timeLimit(.minutes(60)))

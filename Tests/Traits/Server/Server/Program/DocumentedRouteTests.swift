@@ -7,7 +7,7 @@ import HoldfastAccess
 import HoldfastAudit
 import Testing
 
-@Suite("The tables of Docs/Operations/Access.md beside holdfast-serve")
+@Suite("The manual's tables of roles, routes and audit actions beside holdfast-serve")
 struct DocumentedRouteTests {
     /// What a request for a route sends, and its status for a client that may make it. `@` is the name of the client.
     private struct Sample {
@@ -69,8 +69,8 @@ struct DocumentedRouteTests {
         """
 
     /// The rows of the table whose head begins with a text, the head first.
-    private static func table(_ head: String) throws -> [[String]] {
-        let lines = try String(contentsOfFile: "\(TestDirectory.project)/Docs/Operations/Access.md", encoding: .utf8)
+    private static func table(_ head: String, in page: String = "Operations/Access.md") throws -> [[String]] {
+        let lines = try String(contentsOfFile: "\(TestDirectory.project)/Docs/\(page)", encoding: .utf8)
             .components(separatedBy: "\n").drop { !$0.hasPrefix(head) }.prefix { $0.hasPrefix("|") }
         try #require(lines.count > 2)
         return lines.filter { !$0.hasPrefix("|--") }.map { line in
@@ -117,7 +117,7 @@ struct DocumentedRouteTests {
 
     @Test("Each route and command writes exactly the actions that the table gives it")
     func actions() async throws {
-        let rows = try Self.table("| action |").dropFirst()
+        let rows = try Self.table("| action |", in: "Internals/Formats.md").dropFirst()
         let commands = [
             "holdfast revoke": ["busy", "busy --force"], "holdfast cache set": ["products 7 1"],
             "holdfast cache rm": ["products 7"], "holdfast cache invalidate": ["products --tag t"],
@@ -171,7 +171,7 @@ struct DocumentedRouteTests {
                 declared.insert(String(match.2))
             }
         }
-        let rows = try Self.table("| action |").dropFirst()
+        let rows = try Self.table("| action |", in: "Internals/Formats.md").dropFirst()
         #expect(declared == Set(rows.flatMap { Self.code(in: $0[0]) }))
     }
 }

@@ -6,7 +6,7 @@ import HoldfastTesting
 import Synchronization
 import Testing
 
-/// The simulation behind "Warm by time of day" in `Docs/Internals/Testing.md`.
+/// The simulation behind "Warm by time of day" in `Benchmarks/README.md`.
 @Suite(.timeLimit(.minutes(15)))
 struct TimeOfDayGainTests {
     private static let users = 200
