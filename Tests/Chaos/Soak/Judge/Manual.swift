@@ -18,7 +18,7 @@ enum Manual: CaseIterable, Sendable {
         case .crashAfterPayment:
             (
                 "Frameworks/Hummingbird.md",
-                "between the handler's effect and the stored response, or an outage of more than 10 s then"
+                "between the handler's effect and the stored response, or an outage of the store of more than 10 s"
             )
         case .unrecordedMessage:
             ("Locks/Jobs.md", "If the process dies between the effect and the record, the work is repeated")
