@@ -62,12 +62,13 @@ FAULTS := stunnel4 redis-tools libfaketime openssl openjdk-17-jdk-headless libcu
 help: ## Say what can be made
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
 
-demo: ## Show workers, a crash and a late writer on one lock (2 minutes the first time)
+demo: ## Show a crash, a late writer, readers beside a writer, and a deadlock (2 minutes the first time)
 	@.ci/bootstrap libsqlite3-dev
 	@.ci/say .build-demo "compiling the demo" "2 minutes"
 	@$(COMPILE) $(SWIFT) build --scratch-path .build-demo --product holdfast-demo
 	@echo "four processes share a cache; when it expires, the one that holds the lock rebuilds it" >&2
 	@echo "one of them will be killed during a rebuild, and one stopped until its lease has ended" >&2
+	@echo "then two readers keep a writer waiting, and two transfers run into a deadlock" >&2
 	@.build-demo/debug/holdfast-demo
 
 examples: ## Build and run the programs in Examples (10 minutes the first time)
@@ -229,7 +230,7 @@ docs: ## Build the API reference of all libraries in .build-docs (it compiles th
 check-docs: ## Build the API reference without compiling, directly after `make traits` (20 seconds)
 	@.ci/docs.py "$(TRAITS_BUILD)/debug" .build-docs
 
-check-manifests: ## Build and run the README's sample with the manifest of the docs, from a clone without tags (RESOLVE_ONLY=yes compiles nothing)
+check-manifests: ## Build and run the first sample of Setup.md with the manifest of the docs, from a clone without tags (RESOLVE_ONLY=yes compiles nothing)
 	@.ci/bootstrap python3 libhiredis-dev libpq-dev libsqlite3-dev
 	@$(COMPILE) python3 -B Tests/Documentation/manifests.py $(if $(filter yes,$(RESOLVE_ONLY)),--resolve-only)
 

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tries each manifest of the docs as a new user would: by a file:// URL, against a clone of the last commit that has no tags.
 
-The program of each manifest is the sample of a lock in README.md. It is built and run.
+The program of each manifest is the sample of a lock in Docs/Setup.md. It is built and run.
 """
 
 import argparse
@@ -52,7 +52,7 @@ def make_clone(folder: pathlib.Path) -> str:
 
 
 def write_package(manifest: str, folder: pathlib.Path) -> None:
-    [program] = [sample for sample in SAMPLE.findall((ROOT / "README.md").read_text(encoding="utf-8")) if OUTPUT in sample]
+    [program] = [sample for sample in SAMPLE.findall((ROOT / "Docs/Setup.md").read_text(encoding="utf-8")) if OUTPUT in sample]
     sources = folder / "Sources" / "App"
     sources.mkdir(parents=True)
     (sources / "main.swift").write_text(program.replace("file:/tmp/", f"file:{folder}/"), encoding="utf-8")
@@ -69,7 +69,7 @@ def try_manifest(manifest: str, resolves_only: bool) -> None:
         # Unlike `resolve`, this also refuses a product that does not exist.
         run("swift", "package", "show-dependencies", folder=package)
         if not resolves_only and OUTPUT not in run("swift", "run", folder=package):
-            sys.exit("manifests: the sample of README.md did not print that it holds the lock")
+            sys.exit("manifests: the sample of Docs/Setup.md did not print that it holds the lock")
 
 
 def main() -> None:

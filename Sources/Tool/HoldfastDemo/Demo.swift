@@ -25,7 +25,7 @@ package struct DemoStore: Sendable {
 
 /// The demo: several processes share one cache.
 ///
-/// One of them is killed, and one is stopped until its lease has ended.
+/// One of them is killed, and one is stopped until its lease has ended. ``DemoScenes`` follow.
 package struct Demo: Sendable {
     /// The default duration in seconds.
     package static let usualSeconds: Double = 10

@@ -58,10 +58,14 @@ package struct DemoRun: Sendable {
         }
         let lockStore = try store.open()
         let workers = children
-        let played: (events: [DemoEvent], script: DemoScript)
         do {
-            played = try await withLockService(store: lockStore) { service in
-                try await self.play(workers, service: service, scratch: scratch, start: start, end: end)
+            return try await withLockService(store: lockStore) { service in
+                let played = try await self.play(workers, service: service, scratch: scratch, start: start, end: end)
+                let verdict = DemoVerdict(played.events, killed: played.script.killed)
+                var problems = verdict.problems + self.problems(of: played.script, verdict: verdict)
+                var view = DemoView(format: self.format, style: .forOutput(), start: start)
+                problems += try await DemoScenes(locks: service, prefix: DemoWorker.cache(scratch)).play(in: &view)
+                return (verdict, problems)
             }
         } catch {
             // Wait for the workers, which could still write to the directory that is removed next.
@@ -69,8 +73,6 @@ package struct DemoRun: Sendable {
             _ = await GuardedChild.ends(of: workers)
             throw error
         }
-        let verdict = DemoVerdict(played.events, killed: played.script.killed)
-        return (verdict, verdict.problems + self.problems(of: played.script, verdict: verdict))
     }
 
     private func problems(of script: DemoScript, verdict: DemoVerdict) -> [String] {

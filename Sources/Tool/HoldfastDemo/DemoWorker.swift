@@ -24,7 +24,7 @@ package struct DemoWorker: Sendable {
     /// How long the cache is fresh.
     private static let freshness: Duration = .seconds(1)
     /// The lease, which limits how long a dead worker blocks the others.
-    private static let lease: Duration = .seconds(1)
+    static let lease: Duration = .seconds(1)
     /// The minimum duration of a rebuild, so that it can be seen and interrupted.
     private static let rebuildTime: Duration = .milliseconds(250)
     /// The pause between two requests.
@@ -65,7 +65,7 @@ package struct DemoWorker: Sendable {
     }
 
     /// The name of the cache, which is unique for each run, because all runs can share a store.
-    private static func cache(_ scratch: String) -> String { "demo-\(scratch.split(separator: "/").last ?? "")" }
+    static func cache(_ scratch: String) -> String { "demo-\(scratch.split(separator: "/").last ?? "")" }
 
     /// The lock for rebuilds of the cache in a directory.
     package static func resource(scratch: String) -> Resource {

@@ -19,7 +19,8 @@ package struct DemoCommand: AsyncParsableCommand {
 
             Several workers share one cached file, an index of a directory, and rebuild it under a lock every second. \
             The demo kills one worker during a rebuild. It stops another one until its lease has ended, and then \
-            continues it: the file must reject the late write because of its old fencing token.
+            continues it: the file must reject the late write because of its old fencing token. At the end, two \
+            readers keep a writer waiting, and Holdfast ends a deadlock.
 
             Exits with 0 if no two workers held the lock at once and each expired version was rebuilt exactly once. \
             Without --store and $HOLDFAST_STORE it uses a temporary SQLite file.

@@ -28,6 +28,8 @@ struct DemoTests {
         // The demo causes one late write; on a busy machine, the write of another delayed worker can be rejected as
         // well.
         #expect(last.contains(/"overlaps":0,"refused_stale_writes":[1-9]/))
+        #expect(result.output.contains("the writer holds 'catalog' alone"))
+        #expect(result.output.contains("DEADLOCK found"))
     }
 
     @Test
