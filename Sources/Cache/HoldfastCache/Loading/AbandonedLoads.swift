@@ -15,13 +15,22 @@ extension ErasedCache {
     func scheduleTimeout(_ load: InFlightLoad, after limit: Duration) -> CacheTimers.ID {
         load.callID.store(self.calls.begin(.load, askedToWait: limit), ordering: .relaxed)
         return self.service.timers.schedule(at: load.startedAt.after(limit)) { [weak self] in
-            guard let self, self.abandon(load, when: { true }) else { return }
-            let error = CacheError(.deadline, "a loader of \(self.name) did not end within \(limit.brief)")
-            self.noteLingering(load)
-            // The load stays open until its loader returns.
-            self.calls.count(.load, error: error)
-            self.end(abandoned: load, with: .overdue(error))
+            guard let self else { return }
+            guard load.isStoringValue.load(ordering: .relaxed) else { return self.timeOut(load, after: limit) }
+            // Only the write to the tier fails. The second timer is for a tier that ignores the cancellation.
+            load.interrupt()
+            let late = self.now.after(LoaderLimit.cancellationGrace)
+            _ = self.service.timers.schedule(at: late) { [weak self] in self?.timeOut(load, after: limit) }
         }
+    }
+
+    private func timeOut(_ load: InFlightLoad, after limit: Duration) {
+        guard self.abandon(load, when: { true }) else { return }
+        let error = CacheError(.deadline, "a loader of \(self.name) did not end within \(limit.brief)")
+        self.noteLingering(load)
+        // The load stays open until its loader returns.
+        self.calls.count(.load, error: error)
+        self.end(abandoned: load, with: .overdue(error))
     }
 
     /// Removes a caller from a load.

@@ -525,6 +525,9 @@ final class LoadOperation: Sendable {
             if let write = self.tierWrite(of: &results[index], for: item, to: tierClient) {
                 writes.append((index, write))
             }
+            if case .success = results[index].content {
+                item.request.load.isStoringValue.store(true, ordering: .relaxed)
+            }
         }
         for batch in writes.batches {
             do {

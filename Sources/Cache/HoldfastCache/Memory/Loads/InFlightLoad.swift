@@ -82,6 +82,8 @@ final class InFlightLoad: Sendable {
     let requirement: Requirement
     /// Whether the loader was called, so that the load no longer waits for the tier or another process.
     let isCallingLoader = Atomic(false)
+    /// Whether the loader has returned a value, which is being written to the tier.
+    let isStoringValue = Atomic(false)
     /// The id of the load in the cache's ``CallMonitor``.
     let callID = Atomic<UInt64>(0)
     /// Whether its callers have left too early for that to say anything about the source.
@@ -287,7 +289,7 @@ final class InFlightLoad: Sendable {
         continuation?.resume(returning: end)
     }
 
-    /// Calls a closure when the load has a result, at once if it has one; call it once.
+    /// Calls a closure when the load has a result or is interrupted, at once if it has a result; call it once.
     func whenComplete(_ action: @escaping @Sendable () -> Void) {
         let isComplete = self.state.withLock { state in
             if state.outcome == nil { state.onCompletion = action }
@@ -295,6 +297,9 @@ final class InFlightLoad: Sendable {
         }
         if isComplete { action() }
     }
+
+    /// Cancels the step in progress, while the callers go on waiting for the result.
+    func interrupt() { self.state.withLock { $0.onCompletion.take() }?() }
 
     /// Ends the load for all callers; only the first call has an effect.
     func complete(_ outcome: Outcome) {

@@ -172,4 +172,29 @@ struct SharedOutageTests {
             #expect(!hasFailed)
         }
     }
+
+    @Test(arguments: [CacheOptions.Consistency.memory, .confirmed, .source])
+    func `a loaded value reaches its callers at the hard timeout if the tier is slow to store it`(
+        level: CacheOptions.Consistency
+    ) throws {
+        try simulate { clock in
+            let tier = MemoryCacheTier(clock: clock)
+            let caches = try CacheService(tier: tier, clock: clock)
+            let cache = try caches.sharedCache("test", of: Int.self, keyedBy: Int.self) {
+                $0.options.hardTimeout = .seconds(4)
+                $0.options.consistency = level
+            }
+            try await withCacheService(caches) { _ in
+                let start = clock.now
+                let value = try await cache.value(for: 1) {
+                    try await clock.sleep(for: .milliseconds(3900))
+                    tier.fault = .delay(.milliseconds(400))
+                    return 7
+                }
+                #expect(value == 7)
+                #expect(start.duration(to: clock.now) == .seconds(4))
+                #expect(cache.statistics().abandonedLoads == 0)
+            }
+        }
+    }
 }
