@@ -21,10 +21,21 @@ extension Application.Sessions.Provider {
         Self { app in
             app.sessions.use { app in
                 HoldfastSessions(
-                    store: Result { SessionStore(try app.holdfast.valueStore("sessions"), lifetime: lifetime) }
+                    store: Result {
+                        SessionStore(try app.holdfast.valueStore(HoldfastSessions.name), lifetime: lifetime)
+                    }
                 )
             }
         }
+    }
+}
+
+extension Application {
+    /// Ends all sessions of `app.sessions.use(.holdfast)` in all replicas, for example after a leak.
+    ///
+    /// - Throws: `CacheError` if the store fails. It is then unknown whether the sessions have ended.
+    public func removeAllHoldfastSessions() async throws {
+        try await self.holdfast.valueStore(HoldfastSessions.name).removeAll()
     }
 }
 
@@ -32,6 +43,7 @@ private struct HoldfastSessions: AsyncSessionDriver {
     /// The session of a request as it was read.
     private struct Original: StorageKey { typealias Value = SessionStore.Session }
 
+    static let name = "sessions"
     private static let idBytes = 32
 
     /// A provider cannot throw, so a service without a tier fails the requests.

@@ -88,4 +88,11 @@ struct SessionTests {
             #expect(try await self.shop.payments == 1)
         }
     }
+
+    @Test func `all sessions can be ended at once`() async throws {
+        try await self.withSession { app, cookie in
+            try await app.removeAllHoldfastSessions()
+            #expect(try await app.testing().sendRequest(.POST, "me", headers: cookie).body.string == "nobody -")
+        }
+    }
 }
