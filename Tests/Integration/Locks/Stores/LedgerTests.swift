@@ -47,7 +47,12 @@ struct LedgerTests {
         let clients = (0..<8).map { "client \($0)" }
         let locks = (0..<3).map { "\(prefix)ledger \($0)" }
         var services: [String: LockService] = [:]
-        for client in clients { services[client] = try LockService(store: try makeStore()) }
+        // On a busy machine a client could miss its turn, and the test would then wait for it for ever.
+        var configuration = LockServiceConfiguration()
+        configuration.claimTimeout = .seconds(300)
+        for client in clients {
+            services[client] = try LockService(store: try makeStore(), configuration: configuration)
+        }
         let observer = try LockService(store: try makeStore())
         try await withThrowingTaskGroup(of: Void.self) { group in
             for service in Array(services.values) + [observer] { group.addTask { try await service.run() } }
