@@ -73,7 +73,7 @@ package struct JobControl: Sendable {
     package func firstOpenTime(from start: Int64) async throws -> Int64? {
         var state = try await self.read()
         self.engine.settle(&state)
-        return state.record.openRanges.compactMap { $0.part(from: start)?.times.lowerBound }.min()
+        return state.record.openRanges.firstTime(from: start)
     }
 
     /// Closes open times without a run.

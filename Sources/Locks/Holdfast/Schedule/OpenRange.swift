@@ -81,6 +81,9 @@ extension [OpenRange] {
     /// The number of all times.
     var total: Int { self.reduce(0) { $0 + $1.count } }
 
+    /// Returns the earliest time that is not before a start.
+    func firstTime(from start: Int64) -> Int64? { self.compactMap { $0.part(from: start)?.times.lowerBound }.min() }
+
     /// Returns the ranges without some times.
     func removing(_ times: Range<Int64>) -> [OpenRange] {
         self.flatMap { [$0.part(before: times.lowerBound), $0.part(from: times.upperBound)].compactMap(\.self) }

@@ -42,9 +42,7 @@ package struct TimeAccount: Sendable, Hashable {
     }
 
     /// Returns the first open time from one on.
-    func firstOpen(from start: Int64) -> Int64? {
-        self.open.compactMap { $0.part(from: start)?.times.lowerBound }.min()
-    }
+    func firstOpen(from start: Int64) -> Int64? { self.open.firstTime(from: start) }
 
     func isOpen(_ time: Int64) -> Bool { self.open.contains { $0.contains(time) } }
     func isExcused(_ time: Int64) -> Bool { self.excused.contains { $0.contains(time) } }
