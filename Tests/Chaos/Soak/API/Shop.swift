@@ -78,6 +78,12 @@ public enum Shop {
     public static let timeToLive = 40.0
     /// The seconds after its TTL in which a value can be served.
     public static let staleTime = 20.0
+    /// The seconds after which a load is cancelled.
+    public static let loadTimeout = 4.0
+    /// The seconds for which a payment waits for the lock of its account.
+    public static let accountTimeout = 2.0
+    /// The seconds that the provider of payments takes to answer.
+    public static let timeOfProvider = 0.1
     /// The seconds of each lease.
     public static let lease = 10.0
     /// The seconds for which sessions, idempotency keys and the ids of messages are kept.

@@ -206,7 +206,7 @@ final class ServiceRun {
         for number in 0..<Fleet.size { try await self.fleet.stop(number) }
         var history = self.fleet.history.withLock { $0 }
         history.isTimed = !self.settings.isShort
-        history.commitsRecords = self.servers.hasLocksInDatabase
+        history.isOnPostgres = self.servers.hasLocksInDatabase
         history.time = history.time.lowerBound...end
         history.verdicts.removeAll { $0.time > end }
         try Logs(directory: self.directory).addEvents(to: &history)

@@ -10,8 +10,6 @@ extension Judge {
     static let timeToAlert = 60.0
     /// The seconds of a hang that must send an alert before it ends.
     static let timeOfLastingHang = 90.0
-    /// The seconds of the shortest limit of the service, that of the wait for an account.
-    private static let shortestTimeout = 2.0
     /// The share of a rate that the service must keep.
     private static let leastShareOfRate = 0.7
     /// The jobs that show a stalled replica, for which others would stand in at the shared ones.
@@ -134,32 +132,6 @@ extension Judge {
     /// Returns whether a time overlaps a rush or a slowdown, if those lasted some seconds longer.
     func isAllSlow(during time: ClosedRange<Double>, lasting seconds: Double = 0) -> Bool {
         self.history.episodes.contains { $0.time.extended(by: seconds).overlaps(time) && $0.pressures.slowsEverything }
-    }
-
-    /// Returns the episode in which the store answered late during a time.
-    func slowStore(during time: ClosedRange<Double>) -> History.Episode? {
-        self.history.episodes.first { $0.pressures.contains(.latency) && $0.time.overlaps(time) }
-    }
-
-    /// Returns the sentence that allows a change to be late by some seconds.
-    func limit(ofStaleness seconds: Double, at time: Double) -> Manual? {
-        let isAllowed = seconds <= Self.delay + 60 * Pressure.addedLatency && self.slowStore(during: time...time) != nil
-        return isAllowed ? .slowChanges : nil
-    }
-
-    /// Returns the ids of the calls that a slow store has let time out, unless over a fifth of its calls have failed.
-    func timeoutsOfSlowStore() -> Set<Int> {
-        let slow = self.history.episodes.filter { $0.pressures.contains(.latency) }
-        let timeouts = slow.flatMap { episode in
-            let calls = self.history.calls.filter { $0.time.overlaps(episode.time) && !$0.request.mayFail }
-            let failed = calls.filter(\.hasFailed)
-            guard failed.count * 5 <= calls.count else { return [History.Call]() }
-            // An attempt that its client has left can still run, and turn the next one away.
-            return failed.filter {
-                $0.time.length >= Self.shortestTimeout || self.hasLeftAttempt(before: $0, within: Shop.lease)
-            }
-        }
-        return Set(timeouts.map(\.id))
     }
 
     private func shortfall(during time: ClosedRange<Double>, from expected: Double) -> Event? {

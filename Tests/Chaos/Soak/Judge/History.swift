@@ -161,6 +161,8 @@ struct History: Sendable {
     var calm = Period()
     /// Whether the machine is expected to keep up, so that times can be judged.
     var isTimed = true
+    /// Whether the locks and caches are in the database of the shop.
+    var isOnPostgres = false
     var calls: [Call] = []
     /// The times of the reads that the load balancer has refused, which are not among the calls.
     var refusals: [Double] = []
@@ -174,7 +176,7 @@ struct History: Sendable {
     /// The size after a tenth of the traffic of the calm, and after the calm.
     var sizes: [Size] = []
     /// Whether jobs, messages and payments commit their records with their effects, so that nothing excuses a repeat.
-    var commitsRecords = false
+    var commitsRecords: Bool { self.isOnPostgres }
     var bookings: [Booking] = []
     /// The number of payments that each account has counted.
     var paid: [Int: Int] = [:]

@@ -44,18 +44,19 @@ extension Judge {
                 of: row,
                 in: loads,
                 despite: self.changes(of: row) + (cancellations[row] ?? []) + removals + incidents
-                    + self.slowRefreshes(among: loads)
+                    + self.slowRefreshes(of: row, among: loads)
             )
         }
     }
 
     /// A slow store can let the refresh of a stale row time out, which no client sees.
-    private func slowRefreshes(among loads: [History.Load]) -> [Reason] {
-        zip(loads, loads.dropFirst()).compactMap { before, refresh in
+    private func slowRefreshes(of row: History.RowID, among loads: [History.Load]) -> [Reason] {
+        guard self.slowStore.letsLoadTimeOut(isOfPage: Shop.tablesOfPage.contains(row.table)) else { return [] }
+        return zip(loads, loads.dropFirst()).compactMap { before, refresh in
             let time = refresh.time...refresh.time
             let isStale = (Self.shortestLife..<Shop.timeToLive + Shop.staleTime).contains(refresh.time - before.time)
-            guard isStale, self.slowStore(during: time) != nil else { return nil }
-            return Reason(time: time, loads: 1, allowedBy: .timedOutLoad)
+            guard isStale, self.isStoreSlow(at: refresh.time) else { return nil }
+            return Reason(time: time, loads: 1, allowedBy: .slowCalls)
         }
     }
 

@@ -8,7 +8,7 @@ enum Manual: CaseIterable, Sendable {
     case crashAfterPayment, unrecordedMessage, failedMessage, keyInUse
     case jitter, cancelledLoad, loadsInOutage, emptiedTier, loadsAfterGap, errorBackoff, loadLease
     case deadHolder, recovery, skippedTime, restartedRun, pool, remainsOfLock, removedKey, lostLock
-    case repeatedRemoval, slowCalls, slowChanges, timedOutLoad
+    case repeatedRemoval, slowCalls, slowChanges
 
     private var source: (page: String, sentence: String) {
         switch self {
@@ -27,7 +27,7 @@ enum Manual: CaseIterable, Sendable {
         case .ownRemoval: ("Cache/Sharing.md", "that process returns no older value")
         case .emptiedTier: ("Stores/PostgreSQL.md", "A crash or a failover empties them, which costs loads")
         case .recovery:
-            ("Internals/Testing.md", "after a fault, reads may fail for 5 s, and work under a lock for one lease")
+            ("Operations/Production.md", "reads can fail for 5 s more, and work under a lock for one lease")
         case .restartedRun:
             ("Locks/Jobs.md", "If a deployment, a crash or a lost lock interrupts a run, any replica starts it again")
         case .jitter: ("Cache/Cache.md", "The cache shortens each TTL by up to 10 % at random")
@@ -46,10 +46,8 @@ enum Manual: CaseIterable, Sendable {
         case .removedKey: ("Operations/Production.md", "A removed key stays in the store for about an hour")
         case .repeatedRemoval: ("Cache/Sharing.md", "A repeated removal also drops newer entries")
         case .slowCalls:
-            ("Operations/Production.md", "While the store answers slowly, such calls can reach their timeouts")
-        case .slowChanges: ("Operations/Production.md", "a change can take up to 60 round trips")
-        case .timedOutLoad:
-            ("Cache/Sharing.md", "If the loading process is cancelled or times out, another one takes over")
+            ("Operations/Production.md", "An operation fails if its round trips take longer than its timeout")
+        case .slowChanges: ("Operations/Production.md", "a change, until other processes see it | 4; on PostgreSQL 8")
         case .lostLock: ("Operations/Monitoring.md", "if it was lost in the last minute")
         }
     }

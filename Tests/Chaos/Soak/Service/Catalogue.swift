@@ -29,7 +29,7 @@ struct Catalogue {
         options.timeToLive = .seconds(Shop.timeToLive)
         options.staleWhileRevalidate = .seconds(Shop.staleTime / 2)
         options.staleIfError = .seconds(Shop.staleTime)
-        options.hardTimeout = .seconds(4)
+        options.hardTimeout = .seconds(Shop.loadTimeout)
     }
 
     func addRoutes(to router: Router<BasicRequestContext>) {

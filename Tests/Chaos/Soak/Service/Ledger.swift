@@ -103,10 +103,11 @@ struct Ledger {
         }
     }
 
-    /// Asks a provider, which takes 0.1 s, and books the payment; only the lock keeps updates of the account apart.
+    /// Asks a provider, and books the payment; only the lock keeps updates of the account apart.
     private func pay(_ key: String, from account: Int, for request: Request) async throws {
-        try await self.holdfast.locks.withLock("shop/accounts/\(account)", waitingAtMost: .seconds(2)) { lease in
-            try await Task.sleep(for: .milliseconds(100))
+        let limit = Duration.seconds(Shop.accountTimeout)
+        try await self.holdfast.locks.withLock("shop/accounts/\(account)", waitingAtMost: limit) { lease in
+            try await Task.sleep(for: .seconds(Shop.timeOfProvider))
             try await self.transaction(checkedBy: self.fence(lease.fencingToken, of: lease.resource), level: account) {
                 sql in
                 let paid = try await sql.query("SELECT paid + 1 FROM account WHERE id = $1", account)[0][0]

@@ -41,7 +41,7 @@ struct JudgeTests {
         #expect(self.broken == ["paid once"], "the replica had time for the record")
         self.incident(.kill(replica: 0), during: 101.9...102)
         #expect(self.broken == [])
-        self.history.commitsRecords = true
+        self.history.isOnPostgres = true
         #expect(self.broken == ["paid once"], "the response commits with the payment")
     }
 

@@ -9,6 +9,7 @@ import Testing
 @Suite("The judge of the day of pressure")
 struct PressureTests {
     private static let login = ShopRequest(method: "POST", path: "/sessions/7")
+    private static let timeout = History.Call.Outcome.failed(status: 503, text: "", asksForRetry: true)
 
     private var history = History.withoutViolations
     private var broken: [String] { self.history.brokenPromises }
@@ -57,16 +58,50 @@ struct PressureTests {
         #expect(self.broken == ["fresh"])
     }
 
-    @Test("A slow store excuses a change that is up to 12 s later, and timeouts of up to a fifth of the calls")
-    mutating func slowStore() {
+    @Test("A slow store delays a change by its round trips", arguments: [(false, 2.8), (true, 11.6)])
+    mutating func slowChange(isOnPostgres: Bool, delay: Double) {
+        self.history.isOnPostgres = isOnPostgres
         self.apply([.table, .latency])
         self.history.sales = [100, 105]
-        self.call(ShopRequest(path: "/sales"), at: 118.9, number: 1)
-        for second in 101...110 { self.call(Self.login, at: Double(second), taking: 2, outcome: .unanswered) }
+        self.call(ShopRequest(path: "/sales"), at: 105 + delay - 0.1, number: 1)
         #expect(self.broken == [])
-        self.call(ShopRequest(path: "/sales"), at: 119.1, number: 1)
-        self.call(Self.login, at: 115, taking: 2, outcome: .unanswered)
-        #expect(Set(self.broken) == ["fresh", "available"])
+        self.call(ShopRequest(path: "/sales"), at: 105 + delay + 0.1, number: 1)
+        #expect(self.broken == ["fresh"])
+    }
+
+    @Test("A slow store excuses the timeout of a read only if its round trips take that long")
+    mutating func slowRead() {
+        self.apply([.latency])
+        self.call(ShopRequest(path: "/pages/1"), at: 101, taking: 4, outcome: Self.timeout)
+        self.call(ShopRequest(path: "/pages/1"), at: 104, taking: 1, outcome: Self.timeout)
+        #expect(self.broken == [])
+        self.call(ShopRequest(path: "/stock/1"), at: 107, taking: 4, outcome: Self.timeout)
+        #expect(self.broken == ["available"])
+        self.history.isOnPostgres = true
+        #expect(self.broken == [])
+        self.call(ShopRequest(path: "/pages/2"), at: 113, taking: 3, outcome: Self.timeout)
+        #expect(self.broken == ["available"], "no load has reached its timeout")
+    }
+
+    @Test("A slow store excuses no failed login, and nothing if over a fifth of the calls fail")
+    mutating func manyTimeouts() {
+        self.history.isOnPostgres = true
+        self.apply([.latency])
+        self.call(Self.login, at: 101, taking: 4, outcome: Self.timeout)
+        for _ in 0..<9 { self.call(ShopRequest(path: "/pages/1"), at: 101, taking: 4, outcome: Self.timeout) }
+        #expect(self.broken.count { $0 == "available" } == 1)
+        self.call(ShopRequest(path: "/pages/1"), at: 101, taking: 4, outcome: Self.timeout)
+        #expect(self.broken.count { $0 == "available" } == 11)
+    }
+
+    @Test("On a slow Redis, an account is busy for too long only if three payments want it")
+    mutating func slowAccount() {
+        self.apply([.latency])
+        self.call(.payment(1, from: 1), at: 101, taking: 3, outcome: Self.timeout)
+        self.call(.payment(2, from: 1), at: 101, taking: 1, outcome: .left)
+        #expect(self.broken == ["available"])
+        self.call(.payment(3, from: 1), at: 101, taking: 1, outcome: .left)
+        #expect(self.broken == [])
     }
 
     @Test("A slow store excuses one further load after the refresh of a stale row")
@@ -77,6 +112,8 @@ struct PressureTests {
         self.history.loads = loads(at: 65, 108, 110)
         #expect(self.broken == ["shields the source"], "the store is not slow")
         self.apply([.latency])
+        #expect(self.broken == ["shields the source"], "on Redis, the round trips fit into the timeout")
+        self.history.isOnPostgres = true
         #expect(self.broken == [])
         self.history.loads = loads(at: 65, 108, 110, 112)
         #expect(self.broken == ["shields the source"], "a refresh excuses one load")
@@ -206,7 +243,8 @@ struct PressureTests {
         outcome: History.Call.Outcome = .succeeded,
         number: Int? = nil
     ) -> History.Call {
-        var call = History.Call(id: 0, request: request, replica: 0, time: start...start + seconds, outcome: outcome)
+        let id = self.history.calls.count
+        var call = History.Call(id: id, request: request, replica: 0, time: start...start + seconds, outcome: outcome)
         call.number = number
         self.history.calls.append(call)
         return call
