@@ -337,7 +337,10 @@ final class Engine: Sendable {
                 if core == nil { state.earlyLosses.insert(reason, for: id) }
                 return core
             }
-            if let core, core.end(reason) { self.forget(core, because: reason) }
+            guard let core else { return }
+            // ZooKeeper reports the node of an expired session as deleted, just as if an operator had deleted it.
+            let cause = reason == .forced && self.now >= core.validUntil ? .deadline : reason
+            if core.end(cause) { self.forget(core, because: cause) }
         case .revokeRequested(let id):
             guard let core = self.state.withLock({ $0.leases[id] }) else { return }
             if core.askToRelease() { self.observe(.revokeRequested(core.grant)) }

@@ -192,6 +192,20 @@ struct LeaseTests {
         }
     }
 
+    @Test("A holder that was paused beyond its deadline is not told that an operator took its lock")
+    func lossAfterPause() throws {
+        try Bench.run { bench in
+            let requests = Collector<RequestID>()
+            bench.store.script.withLock { $0.afterAcquire = { requests.append($0.id) } }
+            let lease = try await bench.locks.acquire("a", lease: .seconds(3))
+            // The signal arrives before the task that watches the deadline has run.
+            bench.clock.advance(by: .seconds(4))
+            for id in requests.values { bench.store.tell(.lost(id, .forced)) }
+            #expect(bench.events.count("lost deadline") == 1)
+            #expect(await lease.release() == .alreadyLost)
+        }
+    }
+
     @Test("A revocation reaches the holder, who decides; force takes the lock and says so")
     func revoke() throws {
         try Bench.run { bench in
