@@ -676,7 +676,7 @@ extension CacheService {
     private func reportUndelivered() {
         for cache in self.caches {
             guard let recovery = cache.recovery, recovery.pending.count > 0 else { continue }
-            let message = "the service has stopped before \(recovery.pending.count) removals reached the tier"
+            let message = "the service has stopped before all removals reached the tier (\(recovery.pending.count) left)"
             cache.invalidationFailed(CacheError(.notRunning, message, underlying: recovery.error), count: 1)
         }
         guard let bus = self.bus, bus.mustFlush else { return }

@@ -132,7 +132,7 @@ package struct WhyView: Sendable {
                 let victim = deadlock.victim.waiter.owner?.description ?? "one of them"
                 let lock = ShellText.quoted((deadlock.cycle.first?.from.resource ?? self.name).name)
                 return "Deadlock, these wait for each other: \(TerminalText.escaped(deadlock.description)). "
-                    + "Deadlock detection ends the request of \(TerminalText.escaped(victim)); if it is off, "
+                    + "Deadlock detection ends the request of \(TerminalText.escaped(victim)); if it is off or only reports, "
                     + "ask one of them to release its lock: holdfast revoke \(lock)"
             }
         }

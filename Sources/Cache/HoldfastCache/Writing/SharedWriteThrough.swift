@@ -141,7 +141,7 @@ struct SharedWriteThrough<Key: CacheKey, Value: Sendable> {
             guard self.options.lockOutage == .proceedLocally, canReplaceToken else {
                 throw CacheError(
                     .lockUnavailable,
-                    "the lock for a write of \(memory.name) is unavailable",
+                    "the lock for a write of \(memory.name) is unavailable, so the source was not changed",
                     underlying: error
                 )
             }

@@ -123,7 +123,7 @@ final class DeadlockWatch: Sendable {
         guard case .detect = self.engine.configuration.deadlocks else { return }
         let error = LockError(
             .deadlock,
-            "deadlock, waiting for '\(self.suspect.key.resource)' would never end: \(deadlock)",
+            "waiting for '\(self.suspect.key.resource)' would never end: \(deadlock)",
             blockers: deadlock.cycle[0].grant.map { [$0] } ?? [],
             deadlock: deadlock
         )
