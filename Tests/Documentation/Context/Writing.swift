@@ -9,6 +9,7 @@ struct OrderWriter: CacheWriter {
 }
 
 struct Source: Sendable {
+    func order(_ id: Int) async throws -> Order { Order() }
     func upsert(_ id: Int, _ order: Order?, ifOlderThan version: UInt64) async throws {}
 }
 
