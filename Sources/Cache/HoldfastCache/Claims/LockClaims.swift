@@ -18,6 +18,8 @@ final class LockClaims: Claims {
         var event: Wakeup?
         /// Whether a message has ended the last wait, and so that of the other processes too.
         var wasTold = false
+        /// Whether the request had its result when the last wait ended, and so before the read that follows each wait.
+        var precedesRead = false
     }
 
     private struct IndexedClaim: Sendable {
@@ -61,13 +63,15 @@ final class LockClaims: Claims {
     }
 
     private func claim(one request: ClaimRequest) async -> LoadGuard.Claim {
-        let isQueued = self.state.withLock { $0.queued?.key == request.key }
+        let queued = self.state.withLock { $0.queued?.key == request.key ? $0.queued : nil }
         do {
-            guard let lease = try await isQueued ? self.takeQueued(request.key) : self.tryAcquire(request) else {
+            guard let lease = try await queued != nil ? self.takeQueued(request.key) : self.tryAcquire(request) else {
                 return .elsewhere
             }
             self.state.withLock { $0.leases[request.key] = lease }
-            return .own(.init(owner: lease.owner, token: lease.fencingToken), version: nil)
+            // A read under the lock has seen what the last holder wrote.
+            let version = queued?.precedesRead == true ? request.seen : nil
+            return .own(.init(owner: lease.owner, token: lease.fencingToken), version: version)
         } catch {
             return .unknown(error)
         }
@@ -106,6 +110,12 @@ final class LockClaims: Claims {
         if let key = keys.min(), key != self.state.withLock({ $0.queued?.key }) {
             await self.stopWaiting()
             self.enqueue(key)
+        }
+        defer {
+            self.state.withLock { state in
+                let hasResult = state.queued?.result != nil
+                state.queued?.precedesRead = hasResult
+            }
         }
         let hasResult = self.state.withLock { state in
             state.queued?.event = event

@@ -306,6 +306,8 @@ final class LoadOperation: Sendable {
     /// Claims keys, and reads those again that the last holder may have written.
     private func claim(_ items: [Item], by loadGuard: LoadGuard, in tierClient: TierClient) async -> Division {
         var keys = Division()
+        // A claim for callers who have left during the read would only make later callers wait.
+        let items = self.stillWanted(items)
         guard !items.isEmpty else { return keys }
         let span = self.cache.begin(.store, of: items.map(\.request.key))
         let start = self.cache.now

@@ -143,6 +143,38 @@ struct WaiterTests {
         }
     }
 
+    @Test func `a process that takes over a load reads the entry once under its lock`() throws {
+        try Self.run(.locks) { shared, caches in
+            let holder = Task.simulated {
+                try await caches[0].value(for: "k") {
+                    try await shared.clock.sleep(for: .seconds(5))
+                    return "first"
+                }
+            }
+            try await shared.clock.settle()
+            let waiter = Task.simulated { try await caches[1].value(for: "k") { "second" } }
+            try await shared.clock.settle()
+            shared.tier.fault = .delay(.milliseconds(100))
+            let start = shared.clock.now
+            holder.cancel()
+            #expect(try await waiter.value == "second")
+            // The entry, the outcome of the first load, and the write.
+            #expect(start.duration(to: shared.clock.now) == .milliseconds(300))
+        }
+    }
+
+    @Test func `a load whose callers leave during its read takes no lock`() throws {
+        try simulateNodes(1) { shared, nodes in
+            let calls = nodes[0].store.calls
+            shared.tier.fault = .delay(.milliseconds(100))
+            let reader = Task.simulated { try await nodes[0].value("k", "v") }
+            try await shared.clock.sleep(for: .milliseconds(50))
+            reader.cancel()
+            try await shared.clock.sleep(for: .milliseconds(500))
+            #expect(nodes[0].store.calls == calls)
+        }
+    }
+
     @Test(arguments: Claims.allCases)
     func `only a load that replaces a value is announced`(claims: Claims) throws {
         try Self.run(claims) { shared, caches in
