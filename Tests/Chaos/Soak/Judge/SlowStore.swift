@@ -9,7 +9,9 @@ struct SlowStore {
     /// The request, the fencing token that Redlock writes back, and the release.
     private static let callsOfLock = 3
     /// A read, two calls for the lock, a second read, and the write; first by another process that then gives up.
-    private static let callsOfMiss = 2 * 5
+    ///
+    /// Each read is two calls, because the entries have tags.
+    private static let callsOfMiss = 2 * 7
     /// A read, a reservation and a write, for a session or for the record of a payment or message.
     private static let callsOfRecord = 3
     /// The invalidation and the message, each behind that of the previous change.
