@@ -676,7 +676,8 @@ extension CacheService {
     private func reportUndelivered() {
         for cache in self.caches {
             guard let recovery = cache.recovery, recovery.pending.count > 0 else { continue }
-            let message = "the service has stopped before all removals reached the tier (\(recovery.pending.count) left)"
+            let left = recovery.pending.count
+            let message = "the service has stopped before all removals reached the tier (\(left) left)"
             cache.invalidationFailed(CacheError(.notRunning, message, underlying: recovery.error), count: 1)
         }
         guard let bus = self.bus, bus.mustFlush else { return }
