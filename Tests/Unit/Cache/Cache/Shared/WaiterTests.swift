@@ -163,15 +163,23 @@ struct WaiterTests {
         }
     }
 
-    @Test func `a load whose callers leave during its read takes no lock`() throws {
-        try simulateNodes(1) { shared, nodes in
-            let calls = nodes[0].store.calls
-            shared.tier.fault = .delay(.milliseconds(100))
-            let reader = Task.simulated { try await nodes[0].value("k", "v") }
-            try await shared.clock.sleep(for: .milliseconds(50))
-            reader.cancel()
-            try await shared.clock.sleep(for: .milliseconds(500))
-            #expect(nodes[0].store.calls == calls)
+    @Test func `a load whose callers leave during its read claims nothing`() throws {
+        try simulate { clock in
+            let server = MemoryCacheTier(clock: clock)
+            // A read that was sent returns its reply, also after a cancellation.
+            let tier = TierWithClaims(tier: server) { try? await clock.sleep(for: .milliseconds(100)) }
+            let caches = try CacheService(tier: tier, clock: clock)
+            let cache: Texts = try caches.sharedCache("c") { $0.options = tenSeconds }
+            try await withCacheService(caches) { _ in
+                try await clock.settle()
+                let reader = Task.simulated { try await cache.value(for: "k") { "v" } }
+                try await clock.sleep(for: .milliseconds(50))
+                let before = server.counts
+                reader.cancel()
+                try await clock.sleep(for: .milliseconds(500))
+                #expect(server.counts.reads == before.reads)
+                #expect(server.counts.writes == before.writes)
+            }
         }
     }
 
