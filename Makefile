@@ -140,18 +140,18 @@ faults: ## Kill, stop and cut off servers, and measure (ONLY=redis,zookeeper,…
 	@SWIFT="$(SWIFT)" TRAITS="$(TRAITS)" Tests/Faults/run
 
 # What `make chaos` and `make mutants` need, and where they write their tables.
-CHAOS_SERVERS := redis-server postgresql pgbouncer $(ZOOKEEPER)
+CHAOS_SERVERS := python3 redis-server postgresql pgbouncer $(ZOOKEEPER)
 CHAOS_PAGE := $(if $(filter yes,$(WRITE)),Tests/Chaos/README.md)
 
 # The URL can contain a password, so it is not an argument, and `make` must not expand a `$` in it.
 unexport STORE
 chaos: export HOLDFAST_CHAOS_STORE := $(value STORE)
-chaos: ## Check safety under random faults, and progress while one server fails, for 22 minutes (ONLY=redis,…, WORK=progress, FAULT=pause,…, SEED=, DURATION=, WRITE=yes; STORE=URL: your server, no faults)
+chaos: ## Check safety under random faults, progress while one server fails, and recovery, for 40 minutes (ONLY=redis,…, WORK=progress,recovery, FAULT=pause,…, CHANGE=restored,…, SEED=, DURATION=, WRITE=yes; STORE=URL: your server, no faults)
 	@.ci/bootstrap $(LIBRARIES) $(if $(value STORE),,$(CHAOS_SERVERS))
 	@.ci/say "$(BUILD)" "compiling the workers" "4 minutes"
 	@HOLDFAST_TESTS=fault $(COMPILE) .ci/quietly $(SWIFT) build $(TESTS) --product HoldfastChaos
-	@exec "$(BUILD)/debug/HoldfastChaos" "ONLY=$(ONLY)" "WORK=$(WORK)" "FAULT=$(FAULT)" "SEED=$(SEED)" \
-		"DURATION=$(DURATION)" PAGE=$(CHAOS_PAGE)
+	@exec "$(BUILD)/debug/HoldfastChaos" "ONLY=$(ONLY)" "WORK=$(WORK)" "FAULT=$(FAULT)" "CHANGE=$(CHANGE)" \
+		"SEED=$(SEED)" "DURATION=$(DURATION)" PAGE=$(CHAOS_PAGE)
 
 # Only the service is optimised; its clients, its judge and `holdfast serve` share the build of `make traits`.
 soak: ## Judge a service that uses all parts together, under faults and pressure (ONLY=postgres,redis,redlock,zookeeper, DAYS=, PRESSURE=, SEED=, DURATION=, FROM=commit, WRITE=yes)

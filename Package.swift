@@ -389,8 +389,10 @@ if words("HOLDFAST_TESTS").contains("trait"), !kinds.contains("vapor") {
 if kinds.contains("fault") || kinds.contains("trait") {
     let uses: Uses = cache + tiers + ["HoldfastTesting", "CacheTestSupport"]
     package.targets.append(program("CacheWorker", uses: uses, at: "Tests/Support/CacheWorker"))
-    let chaos = program("HoldfastChaos", uses: uses + stores + ["PostgresTestSupport", "ShopAPI"], at: "Tests/Chaos")
-    chaos.exclude = ["README.md", "mutants.py", "Soak/API", "Soak/C", "Soak/README.md", "Soak/Service", "Soak/compile"]
+    let services: Uses = ["HoldfastKit", "HoldfastViews", "PostgresTestSupport", "ShopAPI"]
+    let chaos = program("HoldfastChaos", uses: uses + stores + services, at: "Tests/Chaos")
+    chaos.exclude = ["README.md", "mutants.py", "Preload"]
+    chaos.exclude += ["Soak/API", "Soak/C", "Soak/README.md", "Soak/Service", "Soak/compile"]
     package.targets += [chaos, .target(name: "ShopAPI", path: "Tests/Chaos/Soak/API", swiftSettings: strict())]
     tests("Tool/Soak", .trait, uses: ["HoldfastChaos", "ShopAPI"])
 }

@@ -66,9 +66,12 @@ package final class FaultProxy: Sendable {
 
     /// Closes all connections, and leads new ones to another server, like an address that follows a failover.
     package func redirect(to target: UInt16) {
-        self.loop.target.store(target, ordering: .relaxed)
+        self.leadNewConnections(to: target)
         self.cut()
     }
+
+    /// Leads new connections to another server and keeps the open ones, like a name in DNS that has changed.
+    package func leadNewConnections(to target: UInt16) { self.loop.target.store(target, ordering: .relaxed) }
 
     /// Delays messages without changing their order.
     ///

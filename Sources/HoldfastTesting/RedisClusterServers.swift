@@ -98,6 +98,15 @@ public final class RedisClusterServers: Sendable {
         }
     }
 
+    /// Kills a node, and starts the only master of another cluster at its address, with a higher epoch.
+    package func giveAddressToAnotherCluster(_ node: RedisServer) async throws {
+        node.kill()
+        try await ChildProcess.shell("rm -f \(node.directory)/nodes.conf \(node.directory)/dump.rdb")
+        try await node.start()
+        try Self.expect("OK", from: try node.execute("CLUSTER", "SET-CONFIG-EPOCH", "50"))
+        try Self.expect("OK", from: try node.execute("CLUSTER", "ADDSLOTSRANGE", "0", "16383"))
+    }
+
     // MARK: - Making
 
     /// Forms the cluster like `redis-cli --cluster create`: assigns slots, connects the nodes and sets up replicas.

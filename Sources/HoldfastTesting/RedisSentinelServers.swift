@@ -79,6 +79,19 @@ public final class RedisSentinelServers: Sendable {
         }
     }
 
+    /// Gives the Sentinels the timeouts that they have by default.
+    package func useDefaultTimeouts() throws {
+        for sentinel in self.sentinels {
+            let settings = ["down-after-milliseconds", "30000", "failover-timeout", "180000"]
+            _ = try RedisServer.execute(["SENTINEL", "SET", Self.name] + settings, port: sentinel.port)
+        }
+    }
+
+    /// Asks for a failover with `SENTINEL FAILOVER`, and returns whether it has begun.
+    package func failOver() throws -> Bool {
+        try Self.ask(at: self.sentinels[0].port, "SENTINEL", "FAILOVER", Self.name) == "OK"
+    }
+
     /// Kills one of the Sentinels.
     public func killSentinel(_ number: Int) { self.sentinels[number].kill() }
 

@@ -34,8 +34,11 @@ public final class ZooKeeperEnsemble: Sendable {
 
     /// Starts the servers with the given network.
     ///
-    /// If `readsAlone` is set, clients can read from a server that has no majority.
-    package init(members: Int = 3, _ network: Network, readsAlone: Bool = false) async throws {
+    /// If `readsAlone` is set, clients can read from a server that has no majority. With `preloading`, the servers
+    /// get these variables as `NAME=VALUE`, and flush their logs.
+    package init(members: Int = 3, _ network: Network, readsAlone: Bool = false, preloading: [String]? = nil)
+        async throws
+    {
         let reserved = try (0..<members).map { _ in (data: try ReservedPort(), election: try ReservedPort()) }
         let ports = reserved.map { (data: $0.data.number, election: $0.election.number) }
         let ways = try (0..<members).flatMap { from in
@@ -58,6 +61,7 @@ public final class ZooKeeperEnsemble: Sendable {
             }
             let own = [reserved[number].data, reserved[number].election]
             var member = ZooKeeperServer.Member(id: number + 1, servers: known, ports: own, readsAlone: readsAlone)
+            member.preloading = preloading
             if case .severable = network { member.patience = 8 }
             return try ZooKeeperServer(member: member)
         }

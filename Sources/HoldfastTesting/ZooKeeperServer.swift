@@ -23,6 +23,8 @@ public final class ZooKeeperServer: Sendable {
         ///
         /// A leader that was elected but cannot be reached delays the others by this time.
         var patience = 25
+        /// The variables that load a library in place of the disk, as `NAME=VALUE`; only then does the server flush.
+        var preloading: [String]?
     }
 
     /// The longest time to wait for a reply of the server.
@@ -74,8 +76,10 @@ public final class ZooKeeperServer: Sendable {
         }
         try TestServer.write(lines.joined(separator: "\n") + "\n", to: "\(directory)/zoo.cfg")
         let (java, classPath) = try Self.installation()
-        return [
-            java, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx192m", "-Dzookeeper.forceSync=no",
+        let environment = member?.preloading.map { ["/usr/bin/env"] + $0 } ?? []
+        let flushes = environment.isEmpty ? "no" : "yes"
+        return environment + [
+            java, "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xmx192m", "-Dzookeeper.forceSync=\(flushes)",
             "-Dreadonlymode.enabled=\(member?.readsAlone ?? false)", "-Dzookeeper.admin.enableServer=false",
             "-Dzookeeper.enforceQuota=true",
             "-cp", classPath, "org.apache.zookeeper.server.quorum.QuorumPeerMain", "\(directory)/zoo.cfg",

@@ -11,6 +11,7 @@ struct LockCall: Sendable, Codable {
         case acquire(Resource, mode: LockMode)
         case upgrade(lease: Int)
         case release(lease: Int)
+        case service(ServiceCall)
     }
 
     /// The result of a call.
@@ -41,18 +42,26 @@ struct CallError: Error, Codable {
     func hasCode(_ code: LockError.Code) -> Bool { self.code == code.description }
 }
 
-/// The workload `progress`: a worker makes the calls of the driver, each in a task of its own.
+/// Lets a worker make the calls of the driver, each in a task of its own.
 final class CallServer: Sendable {
+    typealias Service = @Sendable (ServiceCall) async throws -> Void
+
     /// How often workers look for calls, and the driver for replies.
     static let pollInterval = Duration.milliseconds(10)
 
     private let locks: LockService
+    private let service: Service
     private let calls: LineFile<LockCall>
     private let replies: LineFile<LockCall.Reply>
     private let leases = Mutex<[Int: Lease]>([:])
 
-    init(_ order: Order, locks: LockService) throws {
+    init(
+        _ order: Order,
+        locks: LockService,
+        service: @escaping Service = { _ in throw Failure("this worker has only locks") }
+    ) throws {
         self.locks = locks
+        self.service = service
         self.calls = try LockCall.calls(to: order.shared.process, in: order.shared.directory)
         self.replies = try LockCall.replies(in: order.shared.directory)
     }
@@ -98,6 +107,8 @@ final class CallServer: Sendable {
             let reply = await lease.release()
             try validity.get()
             if reply == .alreadyLost { throw LockError(.lost, "the store no longer had '\(lease.resource)'") }
+        case .service(let call):
+            try await self.service(call)
         }
     }
 

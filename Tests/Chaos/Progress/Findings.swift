@@ -33,6 +33,7 @@ final class Findings: Sendable {
     private let longestTimes = Mutex<[Rule: Duration]>([:])
 
     var hasViolations: Bool { self.violations.withLock { !$0.isEmpty } }
+    var firstMessage: String? { self.violations.withLock { $0.first?.message } }
 
     func record(_ message: String, against rule: Rule, in scenario: String) {
         self.violations.withLock { $0.append(Violation(rule: rule, scenario: scenario, message: message)) }

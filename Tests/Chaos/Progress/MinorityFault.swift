@@ -10,6 +10,8 @@ enum MinorityFault: String, Sendable, CaseIterable {
     case pauseLeader = "pause-leader"
     case cutLeader = "cut-leader"
     case slowLeader = "slow-leader"
+    /// This one hits all servers of ZooKeeper.
+    case slowDisks = "slow-disks"
 
     var hitsLeader: Bool { [.killLeader, .pauseLeader, .cutLeader, .slowLeader].contains(self) }
     /// Whether the server keeps its connections open and does not answer.
@@ -19,7 +21,7 @@ enum MinorityFault: String, Sendable, CaseIterable {
     /// Causes the fault during some work; the proxies are those between the workers and the server.
     func cause(on server: any Server, proxies: [FaultProxy], during work: () async throws -> Void) async throws {
         switch self {
-        case .healthy:
+        case .healthy, .slowDisks:
             try await work()
         case .kill, .killLeader:
             server.kill()
@@ -78,7 +80,7 @@ extension ZooKeeperDeployment: QuorumDeployment {
     func awaitTakeover(from server: Int, after fault: MinorityFault) async throws {
         let others = self.ensemble.servers.pick(2, by: server + 1)
         if fault.causesElection {
-            try await self.require("the other servers have a leader") {
+            try await require("the other servers have a leader") {
                 others.compactMap(\.mode).sorted() == ["follower", "leader"]
             }
         }

@@ -80,7 +80,11 @@ struct ProgressRun {
         async let _: Void = client.receiveReplies()
         let holders = self.scenario(named: "holders for the whole run")
         let locks: [Scenario.HeldLock]
-        if let quorum = self.deployment as? any QuorumDeployment, self.fault != .healthy {
+        if self.fault == .slowDisks, let disks = (self.deployment as? ZooKeeperDeployment)?.disks {
+            locks = try await self.takeLocks(in: holders, beside: nil)
+            try await SlowDiskCheck(disks: disks).run(in: self.scenario(named: "calls with slow disks"))
+            try await self.runChecks()
+        } else if let quorum = self.deployment as? any QuorumDeployment, self.fault != .healthy {
             let server = try self.chooseServer(of: quorum)
             locks = try await self.takeLocks(in: holders, beside: quorum.clientsUseOneServer ? server : nil)
             try await self.runChecks(whileFailing: server, of: quorum)
@@ -162,7 +166,7 @@ extension StoreKind {
     fileprivate var minorityFaults: [MinorityFault] {
         switch self {
         case .zookeeper: MinorityFault.allCases
-        case .majority: MinorityFault.allCases.filter { !$0.hitsLeader }
+        case .majority: MinorityFault.allCases.filter { !$0.hitsLeader && $0 != .slowDisks }
         default: [.healthy]
         }
     }
@@ -170,7 +174,7 @@ extension StoreKind {
     /// Starts the servers as they run in production: with ZooKeeper's usual timing, and no migration to come.
     fileprivate func deployForProgress(in directory: String) async throws -> any Deployment {
         switch self {
-        case .zookeeper: try await ZooKeeperDeployment(timing: .usual)
+        case .zookeeper: try await ZooKeeperDeployment(timing: .usual, disks: PreloadedLibrary(in: directory))
         case .postgres, .pgbouncer: try await PostgresDeployment(isPooled: self == .pgbouncer, settings: [])
         default: try await self.deploy(in: directory)
         }

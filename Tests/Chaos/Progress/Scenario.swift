@@ -27,6 +27,8 @@ struct Scenario: Sendable {
     let prefix: String
     let client: CallClient
     let findings: Findings
+    /// The process that acts as each of the four workers.
+    var processes = Array(0..<WorkerPool.size)
 
     // MARK: - Locks
 
@@ -39,14 +41,14 @@ struct Scenario: Sendable {
     ) async throws -> HeldLock {
         let resource = Resource(escaping: self.prefix + "\(self.name)/\(lock)".replacing(" ", with: "-"))
         let action = LockCall.Action.acquire(resource, mode: mode)
-        let id = try await self.client.call(action, in: worker, under: outer?.id, waitLimit: waitLimit)
+        let id = try await self.client.call(action, in: self.processes[worker], under: outer?.id, waitLimit: waitLimit)
         return HeldLock(worker: worker, id: id)
     }
 
     func upgrade(_ lock: HeldLock, under outer: HeldLock) async throws {
         try await self.client.call(
             .upgrade(lease: lock.id),
-            in: lock.worker,
+            in: self.processes[lock.worker],
             under: outer.id,
             waitLimit: Self.waitLimit
         )
@@ -55,8 +57,15 @@ struct Scenario: Sendable {
     /// Releases a lock, and records a violation if its holder has lost it.
     func release(_ lock: HeldLock) async {
         await self.recordingErrors {
-            try await self.client.call(.release(lease: lock.id), in: lock.worker, under: nil, waitLimit: .zero)
+            let process = self.processes[lock.worker]
+            try await self.client.call(.release(lease: lock.id), in: process, under: nil, waitLimit: .zero)
         }
+    }
+
+    // MARK: - Services
+
+    func call(_ call: ServiceCall, in worker: Int) async throws {
+        try await self.client.call(.service(call), in: self.processes[worker], under: nil, waitLimit: .zero)
     }
 
     // MARK: - Tasks
@@ -98,7 +107,8 @@ final class SharedCount: Sendable {
 
     var value: Int { self.count.load(ordering: .relaxed) }
 
-    func increment() { self.count.add(1, ordering: .relaxed) }
+    @discardableResult
+    func increment() -> Int { self.count.add(1, ordering: .relaxed).newValue }
 
     func raise(to value: Int) { self.count.max(value, ordering: .relaxed) }
 }

@@ -17,7 +17,8 @@ enum Chaos {
         let arguments = Array(CommandLine.arguments.dropFirst())
         do {
             if arguments.count == 2, arguments[0] == "worker" {
-                try await Worker(JSONDecoder().decode(Order.self, from: Data(arguments[1].utf8))).run()
+                let order = try JSONDecoder().decode(Order.self, from: Data(arguments[1].utf8))
+                try await order.workloads == [.recovery] ? Examinee(order).run() : Worker(order).run()
                 return
             }
             let tables = try await self.untilInterrupted {
@@ -40,8 +41,11 @@ enum Chaos {
 
     private static func run(_ settings: Settings) async throws -> [Table] {
         var tables: [Table] = []
-        if settings.workloads != [.progress] { tables.append(try await self.runWithRandomFaults(settings)) }
+        if settings.workloads.contains(where: \.hasRandomFaults) {
+            tables.append(try await self.runWithRandomFaults(settings))
+        }
         if settings.workloads.contains(.progress) { tables.append(try await ProgressRun.table(for: settings)) }
+        if settings.workloads.contains(.recovery) { tables.append(try await RecoveryRun.table(for: settings)) }
         return tables
     }
 
@@ -98,4 +102,9 @@ func wait(atMost limit: Duration, until holds: () async throws -> Bool) async th
         try await Task.sleep(for: .milliseconds(100))
     }
     return true
+}
+
+/// Waits until the servers are in a state, without which the run cannot go on.
+func require(_ state: String, _ holds: () async throws -> Bool) async throws {
+    guard try await wait(atMost: .seconds(60), until: holds) else { throw Failure("waited a minute until \(state)") }
 }

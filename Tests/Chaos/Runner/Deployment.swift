@@ -108,13 +108,6 @@ extension Deployment {
     func leftovers(of order: Order) throws -> [String] { [] }
 
     func hosts(_ ports: [UInt16]) -> String { ports.map { "127.0.0.1:\($0)" }.joined(separator: ",") }
-
-    /// Waits until the servers are in a state, without which the run cannot go on.
-    func require(_ state: String, _ holds: () async throws -> Bool) async throws {
-        guard try await wait(atMost: .seconds(60), until: holds) else {
-            throw Failure("\(self.title): waited a minute until \(state)")
-        }
-    }
 }
 
 /// A lock file and a cache directory.

@@ -39,7 +39,7 @@ final class PostgresDeployment: Deployment {
     var migration: ServerFault? {
         ServerFault(name: "the workers migrate the tables from version 1") { _, _ in
             try await self.primary.execute("GRANT CREATE ON SCHEMA holdfast TO app")
-            try await self.require("the locks are migrated") {
+            try await require("the locks are migrated") {
                 try await self.primary.execute("SELECT to_regproc('holdfast.lock_run_v2') IS NOT NULL") == ["t"]
             }
         }
@@ -111,7 +111,7 @@ final class PostgresDeployment: Deployment {
     func settle() async throws -> Set<UInt16> {
         if self.lacksStandby { try await self.standby.start(following: self.primary) }
         self.lacksStandby = false
-        try await self.require("the standby follows the primary") {
+        try await require("the standby follows the primary") {
             try await self.primary.execute("SELECT state FROM pg_stat_replication") == ["streaming"]
         }
         return [self.primary.port]

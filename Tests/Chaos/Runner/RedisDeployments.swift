@@ -7,7 +7,7 @@ extension RedisServer: Server {
     /// The arguments with which a server keeps every write when it is killed.
     fileprivate static let durable = ["--appendonly", "yes", "--appendfsync", "no"]
 
-    fileprivate var isMaster: Bool { (try? self.execute("ROLE"))?.hasPrefix("master") ?? false }
+    var isMaster: Bool { (try? self.execute("ROLE"))?.hasPrefix("master") ?? false }
 
     /// Whether it is a replica that has the data of its master.
     var isLinked: Bool { (try? self.execute("INFO", "replication"))?.contains("link_status:up") ?? false }
@@ -192,7 +192,7 @@ struct MajorityDeployment: RedisServers {
     func tier(through ports: [UInt16]) -> String? { self.caches.url }
 
     func settle() async throws -> Set<UInt16> {
-        try await self.require("all servers have a vote") {
+        try await require("all servers have a vote") {
             try self.servers.allSatisfy { server in
                 let uptime = try server.execute("INFO", "server").firstMatch(of: /uptime_in_seconds:(\d+)/)
                 return .seconds(uptime.flatMap { Int($0.1) } ?? 0) > self.restartGuard
@@ -224,7 +224,7 @@ struct SentinelDeployment: RedisServers {
     /// The master must stay the same for a while, because another Sentinel can start a second failover.
     func settle() async throws -> Set<UInt16> {
         var chosen: (port: UInt16, since: ContinuousClock.Instant) = (0, .now)
-        try await self.require("both replicas follow the master") {
+        try await require("both replicas follow the master") {
             guard let master = try self.group.master() else { return false }
             if master.port != chosen.port { chosen = (master.port, .now) }
             guard chosen.since.duration(to: .now) > .milliseconds(1500) else { return false }
@@ -262,7 +262,7 @@ struct ClusterDeployment: RedisServers {
     func tier(through ports: [UInt16]) -> String? { self.cluster.url }
 
     func settle() async throws -> Set<UInt16> {
-        try await self.require("each master has a replica") {
+        try await require("each master has a replica") {
             try self.servers.count(where: \.isLinked) == 3
                 && self.servers.allSatisfy { try $0.execute("CLUSTER", "INFO").contains("cluster_state:ok") }
         }

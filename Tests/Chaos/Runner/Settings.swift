@@ -23,6 +23,8 @@ struct Settings: Sendable {
     private(set) var workloads = Workload.allCases
     /// `FAULT`, which leaves out all workloads but `progress`.
     private(set) var faults = MinorityFault.allCases
+    /// `CHANGE`, which leaves out all workloads but `recovery`.
+    private(set) var changes = WorldChange.allCases
     /// `DAYS`.
     private(set) var days = Soak.Days.allCases
     /// `PRESSURE`, which leaves out the other days.
@@ -54,17 +56,20 @@ struct Settings: Sendable {
             case "PRESSURE" where goal == .soak:
                 self.pressures = try Self.choice(value, among: self.pressures, for: name)
                 if !value.isEmpty { self.days.removeAll { $0 == .faults } }
-            case "WORK" where goal == .chaos && value == "random": self.workloads.removeAll { $0 == .progress }
+            case "WORK" where goal == .chaos && value == "random": self.workloads.removeAll { !$0.hasRandomFaults }
             case "WORK" where goal == .chaos: self.workloads = try Self.choice(value, among: self.workloads, for: name)
             case "FAULT" where goal == .chaos:
                 self.faults = try Self.choice(value, among: self.faults, for: name)
                 if !value.isEmpty { self.workloads.removeAll { $0 != .progress } }
+            case "CHANGE" where goal == .chaos:
+                self.changes = try Self.choice(value, among: self.changes, for: name)
+                if !value.isEmpty { self.workloads.removeAll { $0 != .recovery } }
             case "PAGE": self.page = value.isEmpty ? nil : value
             case "FROM" where goal == .soak: self.previous = value.isEmpty ? nil : value
             case "SHORT" where goal == .soak: self.isShort = value == "yes"
             default:
                 throw Failure(
-                    "the arguments are SEED=, DURATION=, ONLY=, PAGE=, WORK= and FAULT= (chaos), "
+                    "the arguments are SEED=, DURATION=, ONLY=, PAGE=, WORK=, FAULT= and CHANGE= (chaos), "
                         + "DAYS=, PRESSURE=, FROM= and SHORT= (soak)"
                 )
             }
@@ -81,7 +86,7 @@ struct Settings: Sendable {
         let isWhole = self.stores == allStores && self.workloads == Workload.allCases && self.days == Soak.Days.allCases
         guard self.page == nil || isWhole else {
             throw Failure(
-                "WRITE=yes needs the whole table; leave out STORE, ONLY, WORK, FAULT, DAYS, PRESSURE and FROM"
+                "WRITE=yes needs the whole table; leave out STORE, ONLY, WORK, FAULT, CHANGE, DAYS, PRESSURE and FROM"
             )
         }
     }
@@ -89,10 +94,10 @@ struct Settings: Sendable {
     private mutating func chooseWork() throws {
         if Self.ownStore != nil {
             self.stores = [.own]
-            self.workloads.removeAll { $0 == .progress }
+            self.workloads.removeAll { !$0.hasRandomFaults }
         }
         guard !self.workloads.isEmpty else {
-            throw Failure("FAULT needs the workload progress, which does not run on STORE")
+            throw Failure("FAULT needs the workload progress, and CHANGE the workload recovery; neither runs on STORE")
         }
     }
 
@@ -108,7 +113,7 @@ struct Settings: Sendable {
         let words: [String?] = [
             "make \(self.goal)", store == .own ? "STORE=URL" : Self.argument("ONLY", choosing: stores),
             "SEED=\(self.seed)", "DURATION=\(self.duration)", Self.argument("WORK", choosing: self.workloads),
-            Self.argument("FAULT", choosing: self.faults),
+            Self.argument("FAULT", choosing: self.faults), Self.argument("CHANGE", choosing: self.changes),
             self.previous.map { "FROM=\($0)" } ?? Self.argument("PRESSURE", choosing: self.pressures)
                 ?? Self.argument("DAYS", choosing: days.map { [$0] } ?? self.days),
         ]

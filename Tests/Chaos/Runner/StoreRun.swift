@@ -60,7 +60,7 @@ final class StoreRun {
         var generator = SeededGenerator(seed: self.settings.seed ^ FNV1a.hash(self.kind.rawValue.utf8))
         let lastFault = self.start + .seconds(self.settings.duration) - Self.quiet - Self.reserve
         let order = Order(
-            workloads: self.settings.workloads.filter { $0 != .progress },
+            workloads: self.settings.workloads.filter(\.hasRandomFaults),
             prefix: self.kind == .own ? "holdfast-chaos-\(UUID().uuidString.lowercased())/" : Order.usualPrefix,
             directory: self.directory,
             changingUntil: lastFault,

@@ -30,6 +30,10 @@ enum Workload: String, Sendable, Codable, CaseIterable {
     case commit
     /// The calls of a ``ProgressRun``, which has workers of its own.
     case progress
+    /// The exam of a ``RecoveryRun``, which has services of its own.
+    case recovery
+
+    var hasRandomFaults: Bool { self != .progress && self != .recovery }
 
     /// The tasks in each worker; several also wait for each other within the process.
     var tasks: Int {
@@ -64,6 +68,9 @@ struct Order: Sendable, Codable {
     var seed: UInt64 = 0
     /// The URL of the store; `nil` for the user's own.
     var url: String?
+    /// The second URL of an ``Examinee``, and the database that it follows.
+    var cachesURL: String?
+    var database = ""
     /// The start of all names in the store.
     let prefix: String
     let workloads: [Workload]
@@ -99,6 +106,16 @@ struct Order: Sendable, Codable {
 
     /// The file with which the driver asks any worker to wait at a commit of some work; that worker renames it.
     func commitFile(of work: String) -> String { "\(self.shared.directory)/commit-\(work)" }
+
+    /// Starts the worker, with further environment variables as `NAME=VALUE`.
+    func startWorker(with environment: [String] = []) throws -> ChildProcess {
+        let order = String(decoding: try JSONEncoder().encode(self), as: UTF8.self)
+        return try ChildProcess(
+            "/usr/bin/env",
+            arguments: environment + ["/proc/\(getpid())/exe", "worker", order],
+            log: "\(self.shared.directory)/\(self.name).log"
+        )
+    }
 
     func resource(_ workload: Workload) -> Resource { Resource(escaping: self.prefix + workload.rawValue) }
 
@@ -193,6 +210,7 @@ final class Worker: Sendable {
             await self.repeating(commits.consume)
         case .cache: await self.untilStop { await self.useCache(locks) }
         case .progress: await self.untilStop { await self.serveCalls(locks) }
+        case .recovery: break
         }
     }
 

@@ -38,12 +38,7 @@ final class WorkerPool {
         self.slots[number].starts += 1
         self.slots[number].order.name = "worker-\(number).\(self.slots[number].starts)"
         self.slots[number].order.seed &+= 1
-        let order = self.slots[number].order
-        self.slots[number].child = try ChildProcess(
-            "/proc/\(getpid())/exe",
-            arguments: ["worker", String(decoding: try JSONEncoder().encode(order), as: UTF8.self)],
-            log: "\(order.shared.directory)/\(order.name).log"
-        )
+        self.slots[number].child = try self.slots[number].order.startWorker()
     }
 
     func pause(_ number: Int) {

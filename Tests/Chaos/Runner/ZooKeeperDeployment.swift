@@ -52,14 +52,21 @@ struct ZooKeeperDeployment: Deployment {
     private let caches: RedisServer
     private let timing: Timing
     private let nodesAtStart: Int
+    /// The library that slows the disks of the servers, if they have it.
+    let disks: PreloadedLibrary?
 
-    init(timing: Timing = .short) async throws {
+    init(timing: Timing = .short, disks: PreloadedLibrary? = nil) async throws {
+        self.disks = disks
         self.timing = timing
         self.caches = try await RedisServer()
         // By default, servers remove empty containers once a minute, and keep those that never had a child.
         let options = ["checkIntervalMs=1000", "maxNeverUsedIntervalMs=2000"].map { "-Dznode.container.\($0)" }
         setenv("JAVA_TOOL_OPTIONS", options.joined(separator: " "), 1)
-        self.ensemble = try await ZooKeeperEnsemble(.plain, readsAlone: timing == .short)
+        self.ensemble = try await ZooKeeperEnsemble(
+            .plain,
+            readsAlone: timing == .short,
+            preloading: disks?.environment
+        )
         try await self.ensemble.servers[0].execute("create /locks")
         self.nodesAtStart = try self.ensemble.servers[0].nodeCount
         guard timing != .short else { return }
@@ -104,7 +111,7 @@ struct ZooKeeperDeployment: Deployment {
     func tier(through ports: [UInt16]) -> String? { self.caches.url }
 
     func settle() async throws -> Set<UInt16> {
-        try await self.require("a leader has two followers") {
+        try await require("a leader has two followers") {
             self.ensemble.servers.compactMap(\.mode).sorted() == ["follower", "follower", "leader"]
         }
         return []

@@ -60,11 +60,11 @@ final class DistantRedis {
         let (old, new) = (self.masters.servers[0], successor.servers[0])
         try old.execute("CONFIG", "SET", "repl-diskless-sync-delay", "0")
         try new.execute("REPLICAOF", "127.0.0.1", "\(old.port)")
-        try await successor.require("the replica is linked") { new.isLinked }
+        try await require("the replica is linked") { new.isLinked }
         self.network.proxies[0].refuse()
         try await Task.sleep(for: duration)
         let offset = try Self.figure("master_repl_offset", of: old)
-        try await successor.require("the replica has all writes") {
+        try await require("the replica has all writes") {
             try Self.figure("master_repl_offset", of: new) >= offset
         }
         old.kill()
