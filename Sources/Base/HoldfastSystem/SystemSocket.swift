@@ -83,6 +83,30 @@ package enum SystemSocket {
         return []
     }
 
+    /// Returns the TCP addresses of a host in the families that this machine has, each as `address:port`; this blocks.
+    package static func addresses(ofHost host: String, port: String) -> [String] {
+        var hints = addrinfo()
+        hints.ai_flags = AI_ADDRCONFIG
+        hints.ai_protocol = Int32(IPPROTO_TCP)
+        var addresses: UnsafeMutablePointer<addrinfo>?
+        guard getaddrinfo(host, port, &hints, &addresses) == 0, let first = addresses else { return [] }
+        defer { freeaddrinfo(first) }
+        return sequence(first: first.pointee, next: { $0.ai_next?.pointee }).compactMap(Self.numericText)
+    }
+
+    private static func numericText(of address: addrinfo) -> String? {
+        let size = 128
+        var host = [CChar](repeating: 0, count: size)
+        var port = host
+        let flags = NI_NUMERICHOST | NI_NUMERICSERV
+        guard
+            getnameinfo(address.ai_addr, address.ai_addrlen, &host, socklen_t(size), &port, socklen_t(size), flags) == 0
+        else { return nil }
+        return [host, port].map { String(validating: $0.prefix { $0 != 0 }, as: UTF8.self) ?? "" }.joined(
+            separator: ":"
+        )
+    }
+
     /// Makes a call with the address of a port on 127.0.0.1.
     package static func withAddress(ofLoopbackPort port: UInt16, call: AddressCall) -> Int32 {
         var address = sockaddr_in()

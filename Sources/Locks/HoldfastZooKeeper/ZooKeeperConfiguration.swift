@@ -78,7 +78,7 @@ public struct ZooKeeperConfiguration: Sendable, Hashable {
     ///
     /// If it is `nil`, the store assumes ``defaultTick``, but at least a fifth and at most a third of a
     /// ``sessionTimeout`` that was set. Set the tick if the servers have a longer one. Otherwise two processes can hold the same
-    /// lock for a moment when the leader is cut off from the other servers. If the servers have a shorter tick, setting
+    /// lock for a moment when the holder's server fails. If the servers have a shorter tick, setting
     /// it lets holders rely on a lock for longer; see ``ZooKeeperLockStore``.
     public var tick: Duration?
     /// The time limit of a call, including reconnects.
@@ -167,7 +167,7 @@ public struct ZooKeeperConfiguration: Sendable, Hashable {
             let advice = self.tick == nil ? "set the servers' tick if it is shorter, as in ?tick=500ms, or " : ""
             throw Self.invalid(
                 "a session of \(self.sessionTimeout.brief) is too short for servers with a tick of "
-                    + "\(tick.brief), since a leader that is cut off may answer for two ticks; \(advice)use "
+                    + "\(tick.brief), since their leader hears of a session only twice in a tick; \(advice)use "
                     + "session=\(works)"
             )
         }
@@ -198,7 +198,7 @@ public struct ZooKeeperConfiguration: Sendable, Hashable {
         guard timeout < self.sessionTimeout else { return nil }
         var short = self
         short.sessionTimeout = min(timeout, self.shortestSession)
-        // Nothing is reserved for a leader that is cut off.
+        // Nothing is reserved for the time in which the leader does not hear of the session.
         short.tick = .milliseconds(1)
         short.hasExpendableLocks = true
         return short

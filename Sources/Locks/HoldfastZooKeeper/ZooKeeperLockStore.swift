@@ -17,14 +17,14 @@ import Synchronization
 /// (`capabilities.sessionLease`).
 ///
 /// That part is shorter than the session timeout because the leader, which measures the timeout, hears from the clients
-/// of other servers only twice per tick. A leader that is cut off from the other servers can also answer for up to two
-/// more ticks. The part is the session timeout minus either half a tick and 15 %, or two ticks and 5 %, whichever is
-/// shorter. With the default session timeout and tick (``ZooKeeperConfiguration/tick``) it is 22.5 s. The
-/// store confirms a grant or a renewal only when it is certain that the leader keeps the session for that long. An idle
-/// session sends a request to the leader every 4 % of its timeout.
+/// of other servers only twice per tick. The part is the session timeout minus half a tick and 15 %. With the default
+/// session timeout and tick (``ZooKeeperConfiguration/tick``) it is 24 s. The store confirms a grant or a renewal only
+/// when it is certain that no leader ends the session within that time. That needs a recent write, because a leader that
+/// was replaced still answers other requests. An idle session sends a `sync` every 4 % of its timeout, and writes nothing.
 ///
 /// If a server leaves requests unanswered for 5 % of the session timeout, and at least a second, the store moves its
-/// session to the next server. With a single host it waits for 20 %, and then connects to that host again.
+/// session to the next server. With a single host it waits for 20 %, and then connects to that host again. While writes
+/// are slow, it waits for up to 25 %. After a whole session timeout without a connection, it begins a new session.
 ///
 /// The store watches nodes with at most 700 KiB of paths per session, because a client with more watches cannot
 /// reconnect. Beyond that limit it checks the node of a grant at each renewal, and polls for requests that wait.
@@ -112,14 +112,9 @@ public final class ZooKeeperLockStore: LockStore {
         let connection = self.session.connection
         for effect in self.machine.withLock({ $0.handle(.close, at: .now) }) {
             switch effect {
-            case .delete(let path, let epoch, _): self.deletions.delete(path, epoch: epoch, over: connection)
+            case .delete(let path, _): self.deletions.delete(path, over: connection)
             case .search(let attempt):
-                self.deletions.search(
-                    parent: attempt.parent,
-                    guid: attempt.guid,
-                    epoch: attempt.epoch,
-                    over: connection
-                )
+                self.deletions.search(parent: attempt.parent, guid: attempt.guid, over: connection)
             case .unwatch(let watch): CallbackTable.shared.removeWatch(watch)
             default: break
             }
@@ -197,8 +192,9 @@ public final class ZooKeeperLockStore: LockStore {
         switch event {
         case .connected(let connection): self.deletions.retry(over: connection)
         case .doubted: self.handlers.emit(.doubted)
+        case .abandoned(let epoch): self.handle(.sessionAbandoned(epoch: epoch), in: nil)
         case .ended(let epoch):
-            self.deletions.endSession(epoch)
+            self.deletions.forgetDenials()
             self.handle(.sessionEnded(epoch: epoch), in: nil)
         case .refused: break
         case .tick:

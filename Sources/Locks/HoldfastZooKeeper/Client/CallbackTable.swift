@@ -21,11 +21,7 @@ final class CallbackTable: Sendable {
         let handle: UInt
         /// A time at or shortly before the sending of the call.
         var sentAt: ContinuousClock.Instant { self.sent.wrappedValue }
-        /// Whether a reply proves that the session is alive.
-        ///
-        /// The reply to a read does not, because any server can send it, even one that is cut off from the others and
-        /// does not know that the session has ended.
-        let reachesLeader: Bool
+        let reach: CallReach
         /// When the caller stops waiting.
         var deadline: ContinuousClock.Instant { self.end.wrappedValue }
         /// The memory to which the library writes until it completes the call.
@@ -40,7 +36,7 @@ final class CallbackTable: Sendable {
         init(
             handle: UInt,
             sentAt: ContinuousClock.Instant,
-            reachesLeader: Bool,
+            reach: CallReach,
             deadline: ContinuousClock.Instant,
             memory: (any AnyObject & Sendable)? = nil,
             onReply: @escaping @Sendable (CallReply) -> Void,
@@ -48,7 +44,7 @@ final class CallbackTable: Sendable {
         ) {
             self.handle = handle
             self.sent = Moment(wrappedValue: sentAt)
-            self.reachesLeader = reachesLeader
+            self.reach = reach
             self.end = Moment(wrappedValue: deadline)
             self.memory = memory
             self.onReply = onReply
@@ -59,8 +55,8 @@ final class CallbackTable: Sendable {
     /// An event for the owner of a handle.
     enum SessionEvent: Sendable {
         case state(Int32)
-        /// The ensemble has replied to a call that was sent at this time.
-        case answered(sentAt: ContinuousClock.Instant)
+        /// The leader has replied to a call that was sent at this time, and a majority may have committed that call.
+        case answered(sentAt: ContinuousClock.Instant, isCommitted: Bool)
     }
 
     /// The owner of a handle, and the state of the handle.
@@ -318,12 +314,12 @@ final class CallbackTable: Sendable {
             guard let owner = state.handles.index(forKey: entry.call.handle) else { return (entry, nil) }
             state.handles.values[owner].pending -= 1
             if isAnswer, reply.code.isAnswer { state.handles.values[owner].replies += 1 }
-            let isTold = isAnswer && entry.call.reachesLeader && reply.code.isAnswer
+            let isTold = isAnswer && entry.call.reach != .server && reply.code.isAnswer
             return (entry, isTold ? state.handles.values[owner].handler : nil)
         }
         guard let entry else { return }
         if isAnswer, !reply.code.isKnown { ClientLog.shared.count(unknown: reply.code) }
-        handler?(.answered(sentAt: entry.call.sentAt))
+        handler?(.answered(sentAt: entry.call.sentAt, isCommitted: entry.call.reach.isCommitted(reply.code)))
         if !entry.isLate { entry.call.onReply(reply) }
         if isAnswer { entry.call.onCompletion?(reply) }
     }

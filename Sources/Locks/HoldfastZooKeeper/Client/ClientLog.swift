@@ -93,7 +93,9 @@ final class ClientLog: Sendable {
     /// Returns why the last connection to one of some ports failed, if the library has logged a reason.
     func failure(atAnyOf ports: some Sequence<Int32>) -> String? {
         let reason = self.failures.withLock { failures in ports.lazy.compactMap { failures[$0] }.first }
-        return reason == Self.endOfStream ? "the server closed the connection, as it does without a majority" : reason
+        guard reason == Self.endOfStream else { return reason }
+        return
+            "the server closed the connection, as it does without a majority, or after a restore until this session ends"
     }
 
     /// Returns whether a server at one of some ports has accepted the last connection, and then closed it.

@@ -105,7 +105,7 @@ extension Handle {
     // MARK: - Together
 
     private func submit(_ transaction: Transaction, to raw: OpaquePointer) -> [FailedCall] {
-        let number = self.enter(reachesLeader: true) { [self] in self.completed(transaction, with: $0) }
+        let number = self.enter(reach: .majority) { [self] in self.completed(transaction, with: $0) }
         Traffic.sent(together: transaction.changes)
         let code = unsafe transaction.submit(to: raw, context: context(number))
         guard code == ServerCode.ok.rawValue else {
@@ -114,7 +114,7 @@ extension Handle {
         var failed: [FailedCall] = []
         for change in transaction.changes {
             guard case .create(_, let parent, let list) = change.kind else { continue }
-            let number = self.enter(reachesLeader: false) { [self] reply in
+            let number = self.enter(reach: .server) { [self] reply in
                 guard transaction.takesList(reply, for: list) else { return }
                 self.table.complete(list, with: reply, isAnswer: false)
             }
@@ -125,12 +125,12 @@ extension Handle {
     }
 
     /// Registers a call that is sent on behalf of changes that are registered already.
-    private func enter(reachesLeader: Bool, onReply: @escaping @Sendable (CallReply) -> Void) -> UInt {
+    private func enter(reach: CallReach, onReply: @escaping @Sendable (CallReply) -> Void) -> UInt {
         self.table.enter(
             CallbackTable.Call(
                 handle: self.number,
                 sentAt: .now,
-                reachesLeader: reachesLeader,
+                reach: reach,
                 deadline: Self.never,
                 onReply: onReply
             )

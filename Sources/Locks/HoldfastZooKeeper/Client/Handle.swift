@@ -147,12 +147,13 @@ final class Handle: Sendable {
         let results: TransactionResults? =
             switch call {
             case .replace, .guarded: TransactionResults(count: 2)
+            case .check: TransactionResults(count: 1)
             default: nil
             }
         let pending = CallbackTable.Call(
             handle: self.number,
             sentAt: .now,
-            reachesLeader: call.reachesLeader,
+            reach: call.reach,
             deadline: deadline,
             memory: results,
             onReply: onReply
@@ -190,7 +191,7 @@ final class Handle: Sendable {
         let create = CallbackTable.Call(
             handle: self.number,
             sentAt: now,
-            reachesLeader: true,
+            reach: .majorityIfApplied,
             deadline: deadline,
             onReply: { created.put($0) },
             onCompletion: { [self] reply in self.completed(reply, creatingBelow: node.parent) }
@@ -198,7 +199,7 @@ final class Handle: Sendable {
         let list = CallbackTable.Call(
             handle: self.number,
             sentAt: now,
-            reachesLeader: false,
+            reach: .server,
             deadline: deadline,
             onReply: { onReply(created.take(), $0) }
         )
@@ -218,7 +219,7 @@ final class Handle: Sendable {
         let call = CallbackTable.Call(
             handle: self.number,
             sentAt: .now,
-            reachesLeader: true,
+            reach: .majorityIfApplied,
             deadline: deadline,
             onReply: onReply,
             onCompletion: { [self] reply in self.completed(reply) }
@@ -344,6 +345,13 @@ final class Handle: Sendable {
                         return unsafe zoo_amulti(raw, 2, steps, results.pointer, voidCompletion, context)
                     }
                 }
+            }
+        case .check(let path):
+            guard let results else { return ServerCode.invalidState.rawValue }
+            return unsafe path.withCString { path in
+                var step = unsafe zoo_op_t()
+                unsafe zoo_check_op_init(&step, path, -1)
+                return unsafe zoo_amulti(raw, 1, &step, results.pointer, voidCompletion, context)
             }
         case .sync(let path): return unsafe zoo_async(raw, path, stringCompletion, context)
         case .current: return ServerCode.invalidState.rawValue

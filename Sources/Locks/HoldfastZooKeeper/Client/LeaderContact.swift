@@ -9,6 +9,9 @@ import HoldfastCore
 /// The reply to a request therefore proves that the session is alive, but not that its timeout has restarted. The reply
 /// to a later request proves it, if that was sent after the next ping must have been answered, because the server
 /// forwards both in order. The start of a session and its move to another connection involve the leader directly.
+///
+/// A leader that is cut off goes on answering for `syncLimit` ticks, while the others may have elected a new one, which
+/// starts all timeouts anew. Only a write needs a majority, so the bound is never later than the last committed write.
 struct LeaderContact: Sendable {
     typealias Instant = ContinuousClock.Instant
 
@@ -23,8 +26,10 @@ struct LeaderContact: Sendable {
     private let spacing: Duration
     /// When the last request that got a reply was sent.
     private(set) var latest: Instant?
-    /// The lower bound: the leader restarted the timeout at this time or later.
+    /// The server that answers as the leader restarted the timeout at this time or later.
     private(set) var since: Instant?
+    /// When the last write was sent that a majority has committed.
+    private(set) var lastWrite: Instant?
     /// Requests with a reply that are not yet known to have restarted the timeout.
     private var samples: [(sent: Instant, answered: Instant)] = []
 
@@ -39,15 +44,15 @@ struct LeaderContact: Sendable {
         self.spacing = self.pause / 4
     }
 
+    /// The lower bound: no leader ends the session earlier than its timeout after this time.
+    var bound: Instant? { self.since.flatMap { since in self.lastWrite.map { min(since, $0) } } }
+
     /// Returns how long a holder can rely on a session after a request that the leader has answered.
-    ///
-    /// A leader that is cut off from the other servers can answer for up to two ticks after they have elected a new
-    /// one, which restarts the timeouts of all sessions. That time and a small reserve are subtracted.
     static func sessionLease(session: Duration, tick: Duration) -> Duration {
-        min(session - tick / 2 - session * Self.reserve, session - tick * 2 - session * Self.slack)
+        session - tick / 2 - session * Self.reserve
     }
 
-    /// The minimum session timeout in ticks; with fewer, holders could rely on a lock for almost no time.
+    /// The minimum session timeout in ticks; with fewer, the leader hears of a session too seldom.
     static let fewestTicks = 3
 
     /// Records the first connection of a session, which was requested at this time or later.
@@ -60,6 +65,9 @@ struct LeaderContact: Sendable {
         if let latest { self.began(at: latest) }
         self.samples = []
     }
+
+    /// Records that a majority has committed a write.
+    mutating func committed(sentAt sent: Instant) { self.lastWrite = max(self.lastWrite ?? sent, sent) }
 
     /// Records the reply to a request that went to the leader.
     mutating func answered(sentAt sent: Instant, at now: Instant) {

@@ -22,6 +22,8 @@ enum ServerCall: Sendable {
     case replace(path: String, version: Int32, by: String, data: [UInt8])
     /// Writes a persistent node if another one exists, in one transaction; without a version, it creates the node.
     case guarded(path: String, data: [UInt8], version: Int32?, by: String)
+    /// Commits a transaction that only checks whether a node exists; a majority has answered, whatever the result.
+    case check(path: String)
     /// Synchronizes the session's server with the leader.
     ///
     /// After the reply, the server knows all earlier changes, and the session was alive at the leader.
@@ -32,14 +34,13 @@ enum ServerCall: Sendable {
     /// another connection.
     indirect case current(ServerCall)
 
-    /// Whether a reply proves that the session is alive.
-    ///
-    /// The reply to a read does not, because any server can send it, even one that is cut off from the others and does
-    /// not know that the session has ended.
-    var reachesLeader: Bool {
+    /// How far the call travels.
+    var reach: CallReach {
         switch self {
-        case .children, .read: false
-        case .create, .write, .delete, .replace, .guarded, .sync, .current: true
+        case .children, .read: .server
+        case .sync, .current: .leader
+        case .create, .write, .delete: .majorityIfApplied
+        case .replace, .guarded, .check: .majority
         }
     }
 
@@ -47,7 +48,8 @@ enum ServerCall: Sendable {
     var path: String {
         switch self {
         case .create(let path, _, _), .children(let path), .read(let path, _), .write(let path, _, _),
-            .delete(let path), .replace(let path, _, _, _), .guarded(let path, _, _, _), .sync(let path):
+            .delete(let path), .replace(let path, _, _, _), .guarded(let path, _, _, _), .check(let path),
+            .sync(let path):
             path
         case .current(let call): call.path
         }
@@ -59,11 +61,26 @@ enum ServerCall: Sendable {
     /// Whether the call changes nothing and sets no watch, so that it can be sent again.
     var isRepeatable: Bool {
         switch self {
-        case .children, .read(_, watch: nil), .sync: true
+        case .children, .read(_, watch: nil), .check, .sync: true
         case .current(let call): call.isRepeatable
         case .create, .read, .write, .delete, .replace, .guarded: false
         }
     }
+}
+
+/// How far a call travels, which decides what its reply proves about the session; see ``LeaderContact``.
+enum CallReach: Sendable {
+    /// Any server can reply, even one that is cut off from the others and does not know that the session has ended.
+    case server
+    /// The leader replies by itself, even after the others have replaced it.
+    case leader
+    /// A single change, which a server can refuse by itself (`enableEagerACLCheck`).
+    case majorityIfApplied
+    /// A transaction, which is logged even if it fails.
+    case majority
+
+    /// Returns whether a majority has committed a call that a server has answered with a code.
+    func isCommitted(_ code: ServerCode) -> Bool { self == .majority || self == .majorityIfApplied && code == .ok }
 }
 
 /// A new node in the queue of a lock.

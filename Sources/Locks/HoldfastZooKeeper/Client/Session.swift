@@ -7,6 +7,9 @@ import Synchronization
 
 /// The connection to an ensemble, which opens a new session when the current one ends.
 ///
+/// A session that has had no connection for its own length is over, whatever the servers think of it. Its handle
+/// remembers the last transaction, and servers that were wiped or restored refuse such a client without telling why.
+///
 /// Handles are opened and closed on a separate queue, because both can block. A timer on another queue fails calls
 /// after their deadlines, and drives the periodic work of the stores that use the session.
 final class Session: Sendable {
@@ -37,8 +40,12 @@ final class Session: Sendable {
         case connected(Connection)
         /// The connection is lost, and it is unknown whether the session continues.
         case doubted(epoch: Int)
-        /// The servers have ended the session and deleted its nodes.
+        /// The session is over, and the servers delete its nodes.
         case ended(epoch: Int)
+        /// The session has been without a connection for too long; an ``ended(epoch:)`` event follows.
+        ///
+        /// Servers that return with their data count its timeout anew, and keep its nodes for that long.
+        case abandoned(epoch: Int)
         /// The servers have permanently refused the session; an ``ended(epoch:)`` event came first.
         case refused(LockError)
         /// The timer has fired.
@@ -54,16 +61,26 @@ final class Session: Sendable {
         /// The servers have refused the session, which lasts until ``Session/forgetRefusal()``.
         case failed(LockError)
         case closed
+
+        /// Whether no event of a handle ends the phase.
+        var isFinal: Bool {
+            switch self {
+            case .failed, .closed: true
+            case .idle, .connecting, .connected, .suspended: false
+            }
+        }
     }
 
     private struct State {
         var phase = Phase.idle
         var epoch = 0
         var handle: Handle?
-        /// Until the first connection, that of the shortest session that would be accepted.
+        /// That of the last session; before the first one, that of the shortest session that would be accepted.
         var timing: SessionTiming
         var wasConnected = false
-        var silence = SilenceWatch()
+        var silence: SilenceWatch
+        /// When to give the handle up; `nil` while it has a connection.
+        var endWithoutConnection: Instant?
         /// The bound for the leader's timeout of this session.
         var contact: LeaderContact
         /// When the last request was sent that only keeps the session alive.
@@ -84,8 +101,8 @@ final class Session: Sendable {
 
         /// Returns whether the leader certainly keeps a session until a given time.
         func isKept(epoch: Int, until end: Instant) -> Bool {
-            guard self.epoch == epoch, let since = self.contact.since else { return false }
-            return since.advanced(by: self.timing.timeout) >= end
+            guard self.epoch == epoch, let bound = self.contact.bound else { return false }
+            return bound.advanced(by: self.timing.timeout) >= end
         }
     }
 
@@ -107,7 +124,8 @@ final class Session: Sendable {
     init(_ settings: SessionSettings) {
         self.settings = settings
         let timing = SessionTiming(timeout: settings.shortestTimeout, settings: settings)
-        self.state = Mutex(State(timing: timing, contact: timing.contact))
+        let silence = SilenceWatch(patience: settings.patience)
+        self.state = Mutex(State(timing: timing, silence: silence, contact: timing.contact))
         self.timer = Ticker(every: Self.tick)
         self.timer.start { [weak self] in self?.ticked() }
     }
@@ -168,15 +186,18 @@ final class Session: Sendable {
 
     /// Sends a request to the leader for all callers that wait for a confirmation, unless one is pending.
     private func askLeader() {
-        let asked = self.state.withLock { state -> (connection: Connection, deadline: Instant)? in
+        let asked = self.state.withLock { state -> (handle: Handle, call: ServerCall, deadline: Instant)? in
             guard !state.isConfirming, case .connected(let connection) = state.phase,
                 let deadline = state.confirmations.map(\.deadline).max()
             else { return nil }
             state.isConfirming = true
-            return (connection, deadline)
+            // A write costs each server a flush, so it is sent only if the last one is too old.
+            let provenEnd = state.contact.lastWrite?.advanced(by: state.timing.timeout)
+            let hasWrite = provenEnd.map { end in state.confirmations.allSatisfy { $0.end <= end } } ?? false
+            return (connection.handle, hasWrite ? .sync(path: "/") : .check(path: "/"), deadline)
         }
         guard let asked else { return }
-        asked.connection.handle.send(.sync(path: "/"), by: asked.deadline) { [weak self] _ in
+        asked.handle.send(asked.call, by: asked.deadline) { [weak self] _ in
             // The callers for which this reply was sufficient have been resumed. The others need the reply to a later
             // request.
             Pause.shared.call(after: Self.confirmationPause) {
@@ -209,14 +230,7 @@ final class Session: Sendable {
     }
 
     /// Whether the session is closed or has failed permanently.
-    var isOver: Bool {
-        self.state.withLock { state in
-            switch state.phase {
-            case .failed, .closed: true
-            case .idle, .connecting, .connected, .suspended: false
-            }
-        }
-    }
+    var isOver: Bool { self.state.withLock { $0.phase.isFinal } }
 
     /// Lets the next call connect anew after the servers have refused the session.
     func forgetRefusal() {
@@ -311,15 +325,20 @@ final class Session: Sendable {
             state.contact = state.timing.contact
             state.contact.began(at: .now)
             state.lastApart = nil
+            state.endWithoutConnection = nil
             return state.epoch
         }
         guard let epoch else { return }
         let handle = Handle(usesCreatorACL: self.settings.usesCreatorACL) { [weak self] event in
             self?.handle(event, epoch: epoch)
         }
-        self.state.withLock { $0.handle = handle }
+        let hosts = HostList.text(of: self.settings.servers)
+        self.state.withLock { state in
+            state.handle = handle
+            state.endWithoutConnection = .now + self.settings.sessionTimeout
+        }
         let problem = handle.open(
-            hosts: self.settings.addresses,
+            hosts: hosts,
             timeout: Int32(clamping: self.settings.sessionTimeout.millisecondsRoundedUp),
             scheme: self.settings.scheme,
             credentials: self.settings.credentials?.text
@@ -335,13 +354,19 @@ final class Session: Sendable {
 
     private func handle(_ event: CallbackTable.SessionEvent, epoch: Int) {
         switch event {
-        case .answered(let sentAt):
+        case .answered(let sentAt, let isCommitted):
+            let now = Instant.now
             let mustTell = self.state.withLock { state in
-                if state.epoch == epoch { state.contact.answered(sentAt: sentAt, at: .now) }
                 state.wasAccepted = true
+                guard state.epoch == epoch else { return false }
+                state.contact.answered(sentAt: sentAt, at: now)
+                if isCommitted {
+                    state.contact.committed(sentAt: sentAt)
+                    state.silence.committed(after: sentAt.duration(to: now))
+                }
                 return !state.confirmations.isEmpty
             }
-            if mustTell { self.settleConfirmations(at: .now) }
+            if mustTell { self.settleConfirmations(at: now) }
         case .state(let code):
             switch code {
             case ZOO_CONNECTED_STATE: self.connected(epoch: epoch)
@@ -364,12 +389,14 @@ final class Session: Sendable {
         else { return }
         handle.closeSocketOnExec()
         let negotiated: Duration = .milliseconds(Int64(session.timeout))
-        guard negotiated >= self.timeout else {
+        let isNew = self.state.withLock { if case .connecting = $0.phase { true } else { false } }
+        let needed = isNew ? self.settings.shortestTimeout : self.timeout
+        guard negotiated >= needed else {
             // The servers would end the session while holders still rely on their locks.
             let error = LockError(
                 .storeRefused,
                 "ZooKeeper at \(self.settings.address) ends sessions after \(negotiated.brief), before the "
-                    + "\(self.timeout.brief) that are needed; add ?session=\(session.timeout)ms to "
+                    + "\(needed.brief) that are needed; add ?session=\(session.timeout)ms to "
                     + "the store's URL, or raise the server's maxSessionTimeout"
             )
             return self.fail(epoch: epoch, with: error)
@@ -377,7 +404,8 @@ final class Session: Sendable {
         let isUp = handle.connectionState == ZOO_CONNECTED_STATE
         self.state.withLock { state in
             guard state.epoch == epoch else { return }
-            if !state.wasConnected { self.adopt(timeout: negotiated, in: &state) }
+            if isNew { self.adopt(timeout: negotiated, in: &state) }
+            state.endWithoutConnection = nil
             state.lastProblem = nil
             state.silence.connected()
             state.contact.moved()
@@ -388,7 +416,7 @@ final class Session: Sendable {
         self.enter(.connected(connection), epoch: epoch, tell: .connected(connection))
     }
 
-    /// Adopts the timeout of the first session; holders rely on it, so later sessions must not be shorter.
+    /// Adopts the timeout of a new session; holders rely on it, so later connections of that session must not shorten it.
     private func adopt(timeout negotiated: Duration, in state: inout State) {
         let start = state.contact.since
         state.wasConnected = true
@@ -399,15 +427,35 @@ final class Session: Sendable {
 
     private func suspended(epoch: Int) {
         guard let connection = self.connection, connection.epoch == epoch else { return }
+        self.state.withLock { $0.endWithoutConnection = .now + $0.timing.timeout }
         self.enter(.suspended(connection), epoch: epoch, tell: .doubted(epoch: epoch))
     }
 
-    private func ended(epoch: Int, isRefused: Bool = false) {
-        let old = self.state.withLock { $0.epoch == epoch ? $0.handle : nil }
-        guard let old else { return }
-        self.enter(.connecting, epoch: epoch, tell: .ended(epoch: epoch))
+    /// Gives up a handle that has had no connection for the length of its session.
+    private func abandonIfDue(at now: Instant) {
+        let due = self.state.withLock { state in
+            state.endWithoutConnection.map { $0 <= now } == true ? state.epoch : nil
+        }
+        if let due { self.ended(epoch: due, isAbandoned: true) }
+    }
+
+    /// Replaces the handle by a new one, which remembers nothing.
+    private func ended(epoch: Int, isAbandoned: Bool = false, isRefused: Bool = false) {
+        let ended = self.state.withLock { state -> State? in
+            guard state.epoch == epoch, state.handle != nil, !state.phase.isFinal else { return nil }
+            if isAbandoned, state.endWithoutConnection == nil { return nil }
+            // The old handle can still connect, and its events must not count.
+            state.epoch += 1
+            state.phase = .connecting
+            state.endWithoutConnection = nil
+            return state
+        }
+        guard let ended else { return }
+        self.settleConfirmations(at: .now)
+        if isAbandoned { self.tell(.abandoned(epoch: epoch), to: ended.listeners) }
+        self.tell(.ended(epoch: epoch), to: ended.listeners)
         self.lifecycle.asyncAfter(deadline: isRefused ? .now() + Self.reopenPause : .now()) { [weak self] in
-            old.close()
+            ended.handle?.close()
             self?.open()
         }
     }
@@ -429,9 +477,7 @@ final class Session: Sendable {
 
     private func enter(_ phase: Phase, epoch: Int, tell event: Event) {
         let entered = self.state.withLock { state -> State? in
-            guard state.epoch == epoch else { return nil }
-            if case .failed = state.phase { return nil }
-            if case .closed = state.phase { return nil }
+            guard state.epoch == epoch, !state.phase.isFinal else { return nil }
             state.phase = phase
             defer { state.waiters = [] }
             return state
@@ -457,6 +503,7 @@ final class Session: Sendable {
         if let seen = handle?.stateUnlessBusy, seen != ZOO_CONNECTED_STATE, seen != ZOO_ASSOCIATING_STATE {
             self.state.withLock { if $0.epoch == epoch { $0.lastApart = now } }
         }
+        self.abandonIfDue(at: now)
         if let handle {
             self.leaveSilentServer(of: handle)
             CallbackTable.shared.endLate(on: handle.number, at: now)
@@ -484,13 +531,14 @@ final class Session: Sendable {
         let replies = CallbackTable.shared.replies(on: handle.number)
         let isPending = CallbackTable.shared.pending(on: handle.number) > 0
         let isSilent = self.state.withLock { state in
-            let isWaiting = if case .connected = state.phase { isPending } else { true }
-            return state.silence.pass(
-                Self.tick,
-                replies: replies,
-                isWaiting: isWaiting,
-                patience: self.settings.patience
-            )
+            let wait: SilenceWatch.Wait =
+                switch state.phase {
+                case .connected: isPending ? .reply : .nothing
+                case .connecting: .reply
+                case .suspended: .takeover
+                case .idle, .failed, .closed: .nothing
+                }
+            return state.silence.pass(Self.tick, replies: replies, waitingFor: wait)
         }
         // The timer must not wait for the handle's lock.
         if isSilent { self.lifecycle.async { handle.leaveServer() } }

@@ -36,19 +36,14 @@ struct SessionSettings: Sendable, Hashable {
 
     /// The servers, for messages.
     var address: String { self.servers.joined(separator: ",") }
-    /// The servers in the form that the library expects: without brackets, and with the port after the last colon.
-    ///
-    /// After a failure the library skips one server, so that it would never try half of an even number of them. The
-    /// first one is then named twice.
-    var addresses: String {
-        let servers = self.servers + self.servers.prefix(self.servers.count.isMultiple(of: 2) ? 1 : 0)
-        return servers.map { $0.filter { $0 != "[" && $0 != "]" } }.joined(separator: ",")
-    }
 
-    /// How long a server may be silent before the session leaves it.
+    /// How long a server may be silent before the session leaves it; see ``SilenceWatch``.
     ///
     /// Leaving makes the pending calls fail. With one host, the next connection may well lead to the same server.
-    var patience: Duration { max(self.sessionTimeout / (self.servers.count > 1 ? 20 : 5), .seconds(1)) }
+    var patience: ClosedRange<Duration> {
+        let shortest = max(self.sessionTimeout / (self.servers.count > 1 ? 20 : 5), .seconds(1))
+        return shortest...max(self.sessionTimeout / 4, shortest)
+    }
 
     /// The ports of the servers.
     var ports: Set<Int32> {

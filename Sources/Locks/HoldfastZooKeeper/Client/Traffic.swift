@@ -51,6 +51,7 @@ enum Traffic {
             return 3 * Self.changeHeader + path + 4 + Self.size(of: .create(path: new, data: data, kind: .ephemeral))
         case .guarded(_, let data, _, let other):
             return 3 * Self.changeHeader + path + 8 + data.count + Self.size(of: .delete(path: other))
+        case .check: return 2 * Self.changeHeader + path + 4
         case .sync, .current: return path
         }
     }

@@ -61,6 +61,8 @@ struct QueueMachine: Sendable {
         case holdersListed(Attempt, CallReply)
         /// The replies to ``Effect/readHolders(_:_:for:)``.
         case holdersRead([String], QueueView, Attempt, [CallReply])
+        /// The servers may still have the nodes of a session that is about to end.
+        case sessionAbandoned(epoch: Int)
         case sessionEnded(epoch: Int)
         /// The timer has fired.
         case tick
@@ -79,7 +81,7 @@ struct QueueMachine: Sendable {
         case watch(node: String, for: Attempt)
         case unwatch(UInt)
         /// Delete a node, and repeat that until it is gone; the asker gets the first reply.
-        case delete(path: String, epoch: Int, asker: Asker<RemovalResult>? = nil)
+        case delete(path: String, asker: Asker<RemovalResult>? = nil)
         /// Search for the node of an attempt, and delete it if it exists.
         case search(Attempt)
         /// Read the lock's own node.
@@ -163,6 +165,8 @@ struct QueueMachine: Sendable {
         case .holdersListed(let attempt, let reply): self.listedHolders(reply, beside: attempt, at: now)
         case .holdersRead(let names, let view, let attempt, let replies):
             self.found(view, nodes: Array(zip(names, replies)), beside: attempt, at: now)
+        case .sessionAbandoned(let epoch):
+            for entry in self.entries.values where entry.attempt.epoch <= epoch { self.deleteNodes(of: entry) }
         case .sessionEnded(let epoch): self.endSession(epoch)
         case .tick: self.tick(at: now)
         case .close: for id in Array(self.entries.keys) { self.remove(id) }
@@ -207,7 +211,7 @@ struct QueueMachine: Sendable {
         case .ok:
             guard isWanted, let created = Node(node, layout: self.layout) else {
                 // The request was withdrawn, or its session ended, during the creation of the node.
-                self.effects.append(.delete(path: node.path, epoch: attempt.epoch))
+                self.effects.append(.delete(path: node.path))
                 if isWanted { self.remove(id) }
                 return
             }
@@ -610,28 +614,28 @@ struct QueueMachine: Sendable {
         deleteFor asker: Asker<RemovalResult>? = nil
     ) {
         guard let entry = self.entries.removeValue(forKey: id) else { return }
-        let epoch = entry.attempt.epoch
         self.release(entry.blockers, of: id)
-        if let hold = entry.hold {
-            self.unwatch(hold.watch)
-            self.unwatch(hold.upgrade?.watch)
-            if let successor = hold.successor {
-                let path = LockPath.child(successor.text, of: entry.attempt.parent)
-                self.effects.append(.delete(path: path, epoch: epoch))
-            }
-        }
-        if let registration = entry.registration {
-            self.effects.append(.delete(path: registration, epoch: epoch))
-        }
-        if let node = entry.node, let path = entry.path {
-            self.owners[node.name.text] = nil
-            if !isDeleted { self.effects.append(.delete(path: path, epoch: epoch, asker: asker)) }
-        } else if case .unresolved = entry.phase {
-            self.effects.append(.search(entry.attempt))
-        }
+        self.unwatch(entry.hold?.watch)
+        self.unwatch(entry.hold?.upgrade?.watch)
+        if let node = entry.node { self.owners[node.name.text] = nil }
+        self.deleteNodes(of: entry, isDeleted: isDeleted, for: asker)
         for question in entry.questions { self.answer(question, with: answer) }
         self.endConversions(of: id)
         self.wake(entry.followers, below: entry.attempt.parent)
+    }
+
+    /// Deletes all nodes that a request may have; see ``remove(_:answer:isDeleted:deleteFor:)``.
+    private mutating func deleteNodes(of entry: Entry, isDeleted: Bool = false, for asker: Asker<RemovalResult>? = nil)
+    {
+        if let successor = entry.hold?.successor {
+            self.effects.append(.delete(path: LockPath.child(successor.text, of: entry.attempt.parent)))
+        }
+        if let registration = entry.registration { self.effects.append(.delete(path: registration)) }
+        if let path = entry.path {
+            if !isDeleted { self.effects.append(.delete(path: path, asker: asker)) }
+        } else if case .unresolved = entry.phase {
+            self.effects.append(.search(entry.attempt))
+        }
     }
 
     /// Lists a queue again for requests of this store that waited for another one.
@@ -747,7 +751,7 @@ struct QueueMachine: Sendable {
     mutating func deleteRegistration(of id: RequestID) {
         guard let entry = self.entries[id], let registration = entry.registration else { return }
         self.entries[id]?.registration = nil
-        self.effects.append(.delete(path: registration, epoch: entry.attempt.epoch))
+        self.effects.append(.delete(path: registration))
     }
 
     // MARK: - Effects

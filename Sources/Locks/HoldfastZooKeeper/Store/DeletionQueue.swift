@@ -7,21 +7,16 @@ import Synchronization
 ///
 /// A remaining node would block all later requests, including those of its own session. If the reply to a delete is
 /// lost, the delete is sent again after the reconnect. If it is unknown whether a node was created, the queue searches
-/// for its GUID. When a session ends, the servers delete its nodes.
+/// for its GUID. The deletes outlast their session, because servers that return after an outage keep its nodes for
+/// another session timeout.
 final class DeletionQueue: Sendable {
     private enum Item: Hashable {
-        case node(path: String, epoch: Int)
-        case search(parent: String, guid: String, epoch: Int)
-
-        var epoch: Int {
-            switch self {
-            case .node(_, let epoch), .search(_, _, let epoch): epoch
-            }
-        }
+        case node(path: String)
+        case search(parent: String, guid: String)
 
         /// The parent of the node, or `nil` for a search.
         var parent: String? {
-            guard case .node(let path, _) = self, let slash = path.lastIndex(of: "/") else { return nil }
+            guard case .node(let path) = self, let slash = path.lastIndex(of: "/") else { return nil }
             return String(path[..<slash])
         }
     }
@@ -65,16 +60,14 @@ final class DeletionQueue: Sendable {
     ///
     /// - Parameters:
     ///   - path: The path of the node.
-    ///   - epoch: The number of the session to which the node belongs.
     ///   - connection: The connection, or `nil` if there is none.
     ///   - onReply: The function that receives the first result. If it is an error, the queue tries again anyway.
     func delete(
         _ path: String,
-        epoch: Int,
         over connection: Session.Connection?,
         onReply: (@Sendable (ServerCode) -> Void)? = nil
     ) {
-        let item = Item.node(path: path, epoch: epoch)
+        let item = Item.node(path: path)
         guard self.begin(item, over: connection), let connection else {
             onReply?(.notConnected)
             return
@@ -86,15 +79,15 @@ final class DeletionQueue: Sendable {
     }
 
     /// Searches for the node of an attempt, and deletes it if it exists.
-    func search(parent: String, guid: String, epoch: Int, over connection: Session.Connection?) {
-        let item = Item.search(parent: parent, guid: guid, epoch: epoch)
+    func search(parent: String, guid: String, over connection: Session.Connection?) {
+        let item = Item.search(parent: parent, guid: guid)
         guard self.begin(item, over: connection), let connection else { return }
         // Without synchronization, the list would miss a create that is proposed but not committed yet.
         let call = ServerCall.current(.children(of: parent))
         connection.handle.send(call, by: .now.advanced(by: self.timeout)) { [self] list in
             let names = QueueView(list.children, layout: self.layout).contenders.filter { $0.guid == guid }
             for name in names {
-                self.delete(LockPath.child(name.text, of: parent), epoch: epoch, over: connection)
+                self.delete(LockPath.child(name.text, of: parent), over: connection)
             }
             self.end(item, with: list.code)
         }
@@ -105,8 +98,7 @@ final class DeletionQueue: Sendable {
     /// - Returns: Whether to send a request.
     private func begin(_ item: Item, over connection: Session.Connection?) -> Bool {
         self.state.withLock { state in
-            guard connection?.epoch == item.epoch else {
-                // If the item belongs to an older session, `retry(over:)` removes it.
+            guard connection != nil else {
                 state.left.insert(item)
                 return false
             }
@@ -123,7 +115,6 @@ final class DeletionQueue: Sendable {
             switch code {
             case .ok, .noNode: self.permit(item, in: &state)
             case .noPermission: return self.deny(item, in: &state)
-            case .sessionExpired, .invalidState, .closing: break
             default: state.left.insert(item)
             }
             return nil
@@ -142,48 +133,41 @@ final class DeletionQueue: Sendable {
     func retry(over connection: Session.Connection) {
         let items = self.state.withLock { state -> Set<Item> in
             guard !state.left.isEmpty || !state.denied.isEmpty else { return [] }
-            var items = state.left.filter { $0.epoch == connection.epoch }
-            // The nodes of older sessions were deleted with their sessions.
-            state.left = state.left.filter { $0.epoch > connection.epoch }
+            var items = exchange(&state.left, with: [])
             let now = ContinuousClock.now
             for (parent, denial) in state.denied where denial.next <= now {
                 state.denied[parent]?.next = now.advanced(by: Self.denialPause)
                 // One node is enough to find out whether the permission has changed.
-                if let item = denial.items.first(where: { $0.epoch == connection.epoch }) { items.insert(item) }
+                if let item = denial.items.first { items.insert(item) }
             }
             return items
         }
         for item in items {
             switch item {
-            case .node(let path, let epoch): self.delete(path, epoch: epoch, over: connection)
-            case .search(let parent, let guid, let epoch):
-                self.search(parent: parent, guid: guid, epoch: epoch, over: connection)
+            case .node(let path): self.delete(path, over: connection)
+            case .search(let parent, let guid): self.search(parent: parent, guid: guid, over: connection)
             }
         }
     }
 
-    /// Removes the items of a session that has ended.
-    func endSession(_ epoch: Int) {
+    /// Leaves the nodes without permission to the servers, after their session has ended.
+    func forgetDenials() {
         self.state.withLock { state in
-            state.left = state.left.filter { $0.epoch != epoch }
-            for (parent, denial) in state.denied {
-                let items = denial.items.filter { $0.epoch != epoch }
-                state.denied[parent] = items.isEmpty ? nil : Denial(items: items, next: denial.next)
-            }
-            self.hasDenied.store(!state.denied.isEmpty, ordering: .relaxed)
+            state.denied = [:]
+            self.hasDenied.store(false, ordering: .relaxed)
         }
     }
 
-    /// Continues without the store until all nodes are deleted or the session ends.
+    /// Continues without the store until all nodes are deleted.
     func finish(on session: Session) {
         guard !self.isEmpty else { return }
         // The session keeps the listener alive, and the listener keeps this object alive.
         session.listen { [weak session] event in
             switch event {
             case .connected(let connection): self.retry(over: connection)
-            case .ended(let epoch): self.endSession(epoch)
+            case .ended: self.forgetDenials()
             case .tick: if let connection = session?.connection { self.retry(over: connection) }
-            case .doubted, .refused: break
+            case .doubted, .abandoned, .refused: break
             }
             return !self.isEmpty
         }

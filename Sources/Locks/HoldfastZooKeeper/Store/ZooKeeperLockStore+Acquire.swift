@@ -191,22 +191,22 @@ extension ZooKeeperLockStore {
         throw LockError(.storeUnavailable, "the parent nodes of \(path) are deleted faster than they can be created")
     }
 
-    /// Creates a chain of nodes.
+    /// Creates a chain of nodes in one round trip, so that they share a flush.
     ///
     /// - Returns: Whether the last node exists. If not, a parent is missing: the servers also remove empty ones.
     private func create(_ nodes: [String], in context: CallContext) async throws -> Bool {
         // The nodes are deleted from the last to the first.
         var created: [String] = []
         defer { for node in created.reversed() { self.deleteOldParents(for: node, in: context) } }
-        for node in nodes {
-            var reply = await context.reply(
-                to: .create(path: node, data: [], kind: self.configuration.layout.parentKind)
-            )
-            if reply.code == .ok, self.configuration.layout.parentKind == .container { created.append(node) }
-            // Servers before 3.5.3 do not support containers.
-            if reply.code == .unimplemented {
-                reply = await context.reply(to: .create(path: node, data: [], kind: .persistent))
-            }
+        var kind = self.configuration.layout.parentKind
+        var replies = await context.replies(to: nodes.map { .create(path: $0, data: [], kind: kind) })
+        // Servers before 3.5.3 do not support containers.
+        if replies.contains(where: { $0.code == .unimplemented }) {
+            kind = .persistent
+            replies = await context.replies(to: nodes.map { .create(path: $0, data: [], kind: kind) })
+        }
+        for (node, reply) in zip(nodes, replies) {
+            if reply.code == .ok, kind == .container { created.append(node) }
             switch reply.code {
             case .ok, .nodeExists: continue
             // This user may not create the node, but it can exist. If it does not, the next create fails.

@@ -79,14 +79,9 @@ extension ZooKeeperLockStore {
             self.queueReads.read(parent, for: attempts, in: context) { self.handle(.listed($0, $1), in: $2) }
         case .watch(let node, let attempt): self.watch(node, for: attempt, in: context)
         case .unwatch(let watch): CallbackTable.shared.removeWatch(watch)
-        case .delete(let path, let epoch, let asker): self.delete(path, epoch: epoch, asker: asker, in: context)
+        case .delete(let path, let asker): self.delete(path, asker: asker, in: context)
         case .search(let attempt):
-            self.deletions.search(
-                parent: attempt.parent,
-                guid: attempt.guid,
-                epoch: attempt.epoch,
-                over: context?.connection
-            )
+            self.deletions.search(parent: attempt.parent, guid: attempt.guid, over: context?.connection)
         case .readLock(let attempt):
             self.send(.read(path: attempt.parent), in: context) { self.handle(.lockRead(attempt, $0), in: context) }
         case .writeLock(let attempt, let data, let version):
@@ -188,12 +183,11 @@ extension ZooKeeperLockStore {
 
     private func delete(
         _ path: String,
-        epoch: Int,
         asker: QueueMachine.Asker<QueueMachine.RemovalResult>?,
         in context: CallContext?
     ) {
-        guard let asker else { return self.deletions.delete(path, epoch: epoch, over: context?.connection) }
-        self.deletions.delete(path, epoch: epoch, over: context?.connection) { [askers] code in
+        guard let asker else { return self.deletions.delete(path, over: context?.connection) }
+        self.deletions.delete(path, over: context?.connection) { [askers] code in
             askers.removal.resume(asker, with: .deleted(code))
         }
     }

@@ -120,7 +120,7 @@ extension ZooKeeperLockStore {
         }
         // If the wait ended before the node was created, nothing else would delete the node.
         if !self.machine.withLock({ $0.hasRegistration(path, epoch: connection.epoch) }) {
-            self.deletions.delete(path, epoch: connection.epoch, over: connection)
+            self.deletions.delete(path, over: connection)
         }
     }
 
@@ -134,7 +134,7 @@ extension ZooKeeperLockStore {
         guard created.code == .ok || created.code == .nodeExists else {
             // The node can have been created although the reply was lost.
             if !created.code.hadNoEffect {
-                self.deletions.delete(path, epoch: context.connection.epoch, over: context.connection)
+                self.deletions.delete(path, over: context.connection)
             }
             throw created.code.error(to: "create a node below \(self.waitsNode)", at: self.address)
         }

@@ -70,7 +70,7 @@ struct ClientLogTests {
         let call = CallbackTable.Call(
             handle: handle.number,
             sentAt: .now,
-            reachesLeader: true,
+            reach: .leader,
             deadline: .now.advanced(by: .seconds(60)),
             onReply: { answer.value = $0.code }
         )

@@ -18,7 +18,7 @@ struct CallLimitTests {
         let call = CallbackTable.Call(
             handle: handle,
             sentAt: .now,
-            reachesLeader: false,
+            reach: .server,
             deadline: .now.advanced(by: .seconds(3600)),
             onReply: { _ in }
         )

@@ -52,7 +52,7 @@ struct SessionTests {
         withExtendedLifetime(first) {}
     }
 
-    @Test("The default session lasts 30 s, which gives the first lock a lease of 22.5 s")
+    @Test("The default session lasts 30 s, which gives the first lock a lease of 24 s")
     func defaultSession() async throws {
         let root = try await SharedRoot()
         let store = try ZooKeeperLockStore(url: "zookeeper://\(root.server.hosts)\(root.path)?sharing=no&timeout=60s")
@@ -61,7 +61,7 @@ struct SessionTests {
         let lease = try await withLockService(store: store, configuration: configuration) { locks in
             try await locks.withLock("x") { $0.grant.lease }
         }
-        #expect(lease == .milliseconds(22_500))
+        #expect(lease == .seconds(24))
     }
 
     @Test("A session that the servers may shorten gives the lease of the session that they grant")

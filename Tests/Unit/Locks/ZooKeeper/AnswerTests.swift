@@ -29,15 +29,15 @@ struct AnswerTests {
         #expect(error.code == .storeUnavailable)
     }
 
-    @Test("The deletion queue forgets the nodes of a session that is over")
+    @Test("The deletion queue keeps a node until a session has deleted it")
     func oldSessions() {
         let deletions = DeletionQueue(timeout: .seconds(1), layout: .curator)
         let handle = Handle(usesCreatorACL: false) { _ in }
         defer { handle.close() }
-        deletions.delete("/x", epoch: 1, over: nil)
+        deletions.delete("/x", over: nil)
         #expect(!deletions.isEmpty)
         deletions.retry(over: Session.Connection(epoch: 2, handle: handle, id: 0))
-        #expect(deletions.isEmpty)
+        #expect(!deletions.isEmpty, "the servers can revive the session of the node")
     }
 
     @Test("Kazoo's locks have a node that stays, since kazoo makes it once and does not look again")
@@ -79,7 +79,7 @@ struct AnswerTests {
             let call = CallbackTable.Call(
                 handle: owner,
                 sentAt: start,
-                reachesLeader: false,
+                reach: .server,
                 deadline: start.advanced(by: .seconds(seconds)),
                 onReply: { reply in late.withLock { $0.append(reply.code == .late ? seconds : -seconds) } }
             )

@@ -77,11 +77,10 @@ struct ConfigurationTests {
     }
 
     @Test(
-        "A holder believes for the session less half a tick and 15 %, and less two ticks and 5 %",
+        "A holder treats its lock as valid for the session less half a tick and 15 %",
         arguments: [
-            ("", 3500), ("?session=6s", 1700), ("?session=20s", 11_000), ("?session=60s", 33_000),
-            ("?session=20s&tick=2s", 15_000),
-            ("?tick=2s", 5500), ("?session=4s&tick=200ms", 3300),
+            ("", 7000), ("?session=6s", 4100), ("?session=20s", 15_000), ("?session=60s", 45_000),
+            ("?session=20s&tick=2s", 16_000), ("?tick=2s", 7500), ("?session=4s&tick=200ms", 3300),
         ]
     )
     func belief(_ settings: String, _ milliseconds: Int) throws {
@@ -104,12 +103,16 @@ struct ConfigurationTests {
     func addresses() throws {
         let configuration = try ZooKeeperConfiguration(url: "zookeeper://[::1],[2001:db8::7]:2182,h:3")
         #expect(configuration.servers == ["[::1]:2181", "[2001:db8::7]:2182", "h:3"])
-        #expect(configuration.sessionSettings.addresses == "::1:2181,2001:db8::7:2182,h:3")
+        #expect(HostList.text(of: configuration.servers) { _ in [] } == "::1:2181,2001:db8::7:2182,h:3")
     }
 
     @Test("The library gets an odd number of addresses, because it tries every second one")
-    func evenAddresses() throws {
-        #expect(try ZooKeeperConfiguration(url: "zookeeper://a:1,b:2").sessionSettings.addresses == "a:1,b:2,a:1")
+    func evenAddresses() {
+        let known = ["one:1": ["127.0.0.1:1"], "two:2": ["::1:2", "127.0.0.1:2"]]
+        func text(_ servers: String...) -> String { HostList.text(of: servers) { known[$0] ?? [] } }
+        #expect(text("one:1", "missing:3") == "one:1,missing:3,one:1")
+        #expect(text("two:2") == "two:2,::1:2")
+        #expect(text("two:2", "one:1") == "two:2,one:1")
     }
 
     @Test(

@@ -54,6 +54,27 @@ struct LeaderContactTests {
         #expect(contact.since == self.at(5))
     }
 
+    @Test("A leader that answers and commits nothing proves no more than the last write")
+    func deposed() {
+        var contact = Self.settings
+        contact.began(at: self.at(0))
+        #expect(contact.bound == nil)
+        contact.committed(sentAt: self.at(2))
+        #expect(contact.bound == self.at(0))
+        for second in 2...20 { contact.answered(sentAt: self.at(Double(second)), at: self.at(Double(second))) }
+        #expect(contact.bound == self.at(2))
+        contact.committed(sentAt: self.at(20))
+        #expect(contact.bound == self.at(17))
+    }
+
+    @Test("A change that was refused proves no majority, unless it was a transaction")
+    func refusals() {
+        #expect(ServerCall.delete(path: "/x").reach.isCommitted(.ok))
+        #expect(!ServerCall.delete(path: "/x").reach.isCommitted(.noNode))
+        #expect(ServerCall.check(path: "/").reach.isCommitted(.noPermission))
+        #expect(!ServerCall.sync(path: "/").reach.isCommitted(.ok))
+    }
+
     @Test("It never goes back")
     func monotone() {
         #expect(self.since([(1, 1), (9, 9)], began: 8) == 8)

@@ -94,7 +94,7 @@ struct OutboxTests {
             let call = CallbackTable.Call(
                 handle: handle.number,
                 sentAt: .now,
-                reachesLeader: true,
+                reach: .leader,
                 deadline: .now,
                 onReply: { told.value.append("caller \($0.code.rawValue)") },
                 onCompletion: { told.value.append("handle \($0.code.rawValue)") }

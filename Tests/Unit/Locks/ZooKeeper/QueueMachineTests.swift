@@ -194,6 +194,17 @@ struct QueueMachineTests {
         }
     }
 
+    @Test
+    func `a session that the servers may revive leaves no node of its holders and waiters`() {
+        var queue = VirtualQueue()
+        for _ in 0..<2 { queue.acquire(Fixture.request("q")) }
+        queue.run()
+        queue.handle(.sessionAbandoned(epoch: 0))
+        queue.handle(.sessionEnded(epoch: 0))
+        queue.run()
+        #expect(queue.queue.isEmpty)
+    }
+
     @Test(
         "A create whose answer is lost is searched for when its request is given up",
         arguments: [true, false]

@@ -139,7 +139,7 @@ struct VirtualQueue {
                 self.watches.append(Watch(store: store, number: self.lastWatch, node: name, attempt: attempt))
             }
             self.events[store].append(.read(attempt, node: name, watch: self.lastWatch, reply))
-        case .delete(let path, _, let asker):
+        case .delete(let path, let asker):
             self.count("delete")
             let isThere = self.delete(String(path.dropFirst(Self.parent.count + 1)))
             if let asker { self.answers[asker.number] = .removal(asker, .deleted(isThere ? .ok : .noNode)) }
