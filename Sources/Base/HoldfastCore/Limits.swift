@@ -51,6 +51,8 @@ public enum Limits {
     public static let maximumSurveyPage = 1000
     /// The number of ended requests that a lock table remembers in order to recognize late copies of them.
     public static let rememberedRequests = 4096
+    /// How often a client with open connections finds out what a new connection would get from its address.
+    package static let endpointCheckInterval: Duration = .seconds(10)
     /// The largest number of resources that a deadlock check reads.
     ///
     /// Longer chains do not occur in practice.

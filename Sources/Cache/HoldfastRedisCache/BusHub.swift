@@ -70,8 +70,8 @@ final class BusHub: Sendable {
         case .lost:
             isListening = false
             return wasListening ? [.interrupted] : []
-        case .rearranged: return wasListening ? [.interrupted, .listening] : []
-        case .changed: return []
+        // Every node serves the channel of the bus, whatever its slots.
+        case .rearranged, .changed: return []
         }
     }
 }

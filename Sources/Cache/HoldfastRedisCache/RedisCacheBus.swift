@@ -8,8 +8,8 @@ public import HoldfastRedisClient
 ///
 /// Redis does not store messages. A subscriber that is disconnected misses them, and learns this from the events
 /// ``CacheBusEvent/interrupted`` and ``CacheBusEvent/listening``. The bus detects a silent connection after 10 s. On a
-/// cluster, it subscribes at one node and publishes at the node of the channel's slot; the nodes forward the messages
-/// to each other.
+/// cluster, it subscribes and publishes at one master, and takes another one when that cannot be reached; the nodes
+/// forward the messages to each other.
 public final class RedisCacheBus: CacheBus, BatchingBus {
     /// How often to check whether a subscription has failed permanently.
     private static let pause: Duration = .seconds(1)
@@ -75,6 +75,13 @@ public final class RedisCacheBus: CacheBus, BatchingBus {
         }
     }
 
+    private var publisher: RedisMaster? {
+        switch self.connection.access.servers {
+        case .one(let master): master
+        case .cluster(let cluster): cluster.publisher
+        }
+    }
+
     /// Sends a message to all subscribers; see ``CacheBus/publish(_:)``.
     ///
     /// Takes one round trip. If the reply is lost, the message is sent again, so it can arrive twice.
@@ -97,9 +104,7 @@ public final class RedisCacheBus: CacheBus, BatchingBus {
     /// Sends several messages in one round trip, and returns how many were accepted before the first failure.
     private func pipeline(_ messages: [[UInt8]]) async -> Int {
         let channel = self.connection.channel
-        guard messages.count > 1, let master = self.connection.access.knownMaster(of: channel),
-            master.connection.isReady
-        else { return 0 }
+        guard messages.count > 1, let master = self.publisher, master.connection.isReady else { return 0 }
         let deadline = self.connection.client.deadline
         let commands = messages.map { message in CommandRequest.command { $0.publish(message, on: channel) } }
         let outcomes = await master.connection.send(all: commands, by: deadline)
@@ -118,10 +123,7 @@ public final class RedisCacheBus: CacheBus, BatchingBus {
 extension RedisClient {
     /// Sends a message to the subscribers of a channel.
     func publish(_ message: [UInt8], on channel: String) async throws(LockError) {
-        // On a cluster, use one node for all messages, because two nodes would not keep their order.
-        _ = try await self.send(to: .slot(RedisSlot(of: channel))) { encoder, _ in
-            encoder.publish(message, on: channel)
-        }
+        _ = try await self.send(to: .publisher) { encoder, _ in encoder.publish(message, on: channel) }
     }
 }
 

@@ -18,7 +18,7 @@ public enum RedisCachePermissions {
     public static let streamCommands = ["+xadd", "+xread", "+xrange", "+xrevrange", "+expire"]
 
     /// The additional commands on a cluster: its slot map, slots that are migrating, and reads from replicas.
-    static let clusterCommands = ["cluster|info", "cluster|slots", "asking", "readonly"]
+    static let clusterCommands = ["cluster|slots", "asking", "readonly"]
 
     /// Returns the rules for `ACL SETUSER`: keys, channels and commands.
     ///

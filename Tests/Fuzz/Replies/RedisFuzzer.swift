@@ -83,7 +83,7 @@ private func interpret(_ reply: RedisReply) {
     case .array: _ = try? SlotMap(reply, from: asked)
     case .error(let line): _ = (RedisErrorLine(line).error, ClusterRedirect(line, from: asked))
     case .string(let bytes):
-        _ = (ScriptReplies.signal(bytes), MigratingKey.isWhole(bytes))
+        _ = ScriptReplies.signal(bytes)
         var uptime = ServerUptime()
         uptime.observe(ServerUptime.Report(info: bytes.text), at: .now)
     case .null, .integer, .status: break

@@ -41,11 +41,13 @@ package final class RedisClient: Sendable {
         case slot(RedisSlot)
         /// A certain master.
         case master(RedisMaster)
+        /// The master at which this process publishes.
+        case publisher
 
         /// The slot of the keys, if the node depends on keys.
         fileprivate var slot: RedisSlot? {
             switch self {
-            case .any, .master: nil
+            case .any, .master, .publisher: nil
             case .keys(let keys): keys.slot
             case .slot(let slot), .severalKeys(let slot): slot
             }
@@ -361,6 +363,8 @@ package final class RedisClient: Sendable {
                 master = try cluster.node(at: redirect.address)
             } else if case .master(let one) = exchange.destination {
                 master = one
+            } else if case .publisher = exchange.destination, let publisher = cluster.publisher {
+                master = publisher
             } else {
                 master = try await cluster.master(of: exchange.destination.slot)
             }

@@ -6,17 +6,14 @@ import Synchronization
 
 /// The nodes of a Redis Cluster, their slots, and the connections to them.
 ///
-/// The cluster reads the slot map from several nodes at the same time and uses the one with the latest configuration
-/// epoch, because a node that was cut off still reports the old state. See the Redis Cluster specification,
-/// "Redirection and resharding" and "Configuration propagation".
+/// The cluster reads the slot map from several nodes at the same time, and uses the one that most of them report; see
+/// ``SlotMapVote``, and "Redirection and resharding" in the Redis Cluster specification.
 package final class RedisCluster: Sendable {
     private struct State {
         var map: SlotMap?
         var nodes: [RedisAddress: RedisMaster] = [:]
-        /// The configuration epoch of the map.
-        var epoch: Int64 = 0
-        /// The number of consecutive refreshes that returned only older maps.
-        var olderMaps = 0
+        /// The masters of the last chosen map; a redirection can name a node of another cluster, which gets no vote.
+        var voters: [RedisAddress] = []
         var rearrangements = 0
         var isRefreshing = false
         /// Whether another attempt to subscribe is scheduled.
@@ -31,17 +28,14 @@ package final class RedisCluster: Sendable {
         var isClosed = false
     }
 
-    /// The interval of refreshes while requests wait for messages, because they send no commands that would report a
-    /// change.
+    /// The interval of refreshes, because neither a waiting request nor a node of another cluster reports a change.
     private static let interval: TimeAmount = .seconds(5)
-    /// How long to wait for a later epoch after the first reply.
-    private static let grace: TimeAmount = .milliseconds(30)
+    /// The part of the timeout for which a vote without a majority waits for further replies.
+    private static let graceDivisor: Int64 = 4
     /// The minimum time between two refreshes.
     private static let shortestPause: Duration = .milliseconds(100)
     /// The pause before another attempt to subscribe if no node serves slots.
     private static let secondRefresh: TimeAmount = .milliseconds(500)
-    /// The number of consecutive older maps after which one is accepted, because the cluster was created again.
-    private static let olderMapLimit = 3
     /// How many nodes of each kind to ask at the same time: masters, replicas, and nodes of the URL.
     private static let asked = 5
 
@@ -191,6 +185,15 @@ package final class RedisCluster: Sendable {
         self.state.withLock { Array($0.nodes.values) }.first { $0.subscription.isStarted }
     }
 
+    /// The master to publish at: the listener, or else the first one that is not down.
+    ///
+    /// Messages keep their order while they pass through one node.
+    package var publisher: RedisMaster? {
+        if let listener = self.listener, listener.connection.outage == nil { return listener }
+        let masters = self.state.withLock { $0.voters }.lazy.compactMap { try? self.node(at: $0) }
+        return masters.first { $0.connection.outage == nil }
+    }
+
     /// How many slots have a master.
     package var covered: Int { self.state.withLock { $0.map }?.covered ?? 0 }
 
@@ -235,7 +238,7 @@ package final class RedisCluster: Sendable {
             state.waiting.append(done)
             if state.isRefreshing { return .join }
             state.isRefreshing = true
-            var asked = state.map?.masters.shuffled().prefix(Self.asked) ?? []
+            var asked = state.voters.shuffled().prefix(Self.asked)
             if state.asksEverybody || asked.isEmpty {
                 asked += state.map?.replicas.shuffled().prefix(Self.asked) ?? []
                 asked += self.seeds.shuffled().prefix(Self.asked)
@@ -245,48 +248,34 @@ package final class RedisCluster: Sendable {
         switch step {
         case .skip: done(nil)
         case .join: break
-        case .ask(let addresses): self.ask(addresses)
+        case .ask(let addresses): self.ask(addresses, areOfURL: false)
         }
     }
 
-    private func ask(_ addresses: [RedisAddress]) {
-        let collector = SlotMapCollector(count: addresses.count) { self.took($0) }
-        let deadline = NIODeadline.now() + .nanoseconds(self.connector.configuration.timeout.nanoseconds)
+    private func ask(_ addresses: [RedisAddress], areOfURL: Bool) {
+        let present = self.state.withLock { $0.map }
+        let vote = SlotMapVote(voters: addresses.count, present: present, isOfURL: areOfURL)
+        let collector = SlotMapCollector(vote) { self.took($0) }
+        let timeout = self.connector.configuration.timeout.nanoseconds
+        let deadline = NIODeadline.now() + .nanoseconds(timeout)
         for address in addresses {
             guard let node = try? self.node(at: address) else {
                 collector.put(.failure(LockError(.storeUnavailable, "cannot connect to Redis at \(address)")))
                 continue
             }
-            let epoch = Epoch()
-            node.connection.submit(.strings(["CLUSTER", "INFO"]), by: deadline) { outcome in
-                guard case .success(let reply) = outcome, let info = reply.text else { return }
-                epoch.value.withLock {
-                    $0 = Handshake.field("cluster_current_epoch", of: info).flatMap { Int64($0) } ?? 0
-                }
-            }
             node.connection.submit(.strings(["CLUSTER", "SLOTS"]), by: deadline) { outcome in
                 collector.put(
-                    outcome.flatMap { reply in
-                        Result { () throws(LockError) in
-                            if case .error(let line) = reply { throw Self.refusal(line, from: address) }
-                            return SlotMapCollector.Report(
-                                map: try SlotMap(reply, from: address),
-                                epoch: epoch.value.withLock { $0 }
-                            )
-                        }
+                    Result { () throws(LockError) in
+                        let reply = try outcome.get()
+                        if case .error(let line) = reply { throw Self.refusal(line, from: address) }
+                        return try SlotMap(reply, from: address)
                     }
                 )
-                // Other nodes may have a later map, or may not reply at all.
-                self.connector.loop.scheduleTask(in: Self.grace) { collector.closeIfAnswered() }
+                self.connector.loop.scheduleTask(in: .nanoseconds(timeout / Self.graceDivisor)) {
+                    collector.closeIfAnswered()
+                }
             }
         }
-    }
-
-    /// The epoch from the first of two replies of a node.
-    private final class Epoch: Sendable {
-        let value = Mutex<Int64>(0)
-
-        init() {}
     }
 
     private static func refusal(_ line: String, from address: RedisAddress) -> LockError {
@@ -296,33 +285,19 @@ package final class RedisCluster: Sendable {
         return RedisErrorLine(line).error
     }
 
-    private func took(_ result: Result<SlotMapCollector.Report, LockError>) {
-        var found: SlotMap?
-        let error: LockError?
-        switch result {
-        case .success(let report):
-            let isOlder = self.state.withLock { state in
-                // The nodes that replied may be cut off from those with a later map.
-                guard state.map != nil, report.epoch != 0, report.epoch < state.epoch,
-                    state.olderMaps < Self.olderMapLimit
-                else {
-                    (state.epoch, state.olderMaps) = (report.epoch, 0)
-                    return false
-                }
-                state.olderMaps += 1
-                return true
-            }
-            found = isOlder || report.map.masters.isEmpty ? nil : report.map
-            error =
-                report.map.masters.isEmpty
-                ? report.map.closedHost(of: nil).map { self.noPort(on: $0) }
-                    ?? LockError(
-                        .storeUnavailable,
-                        "no node of \(self.connector.configuration) serves any slot; see CLUSTER INFO"
-                    )
-                : nil
-        case .failure(let failure): (found, error) = (nil, failure)
+    private func took(_ outcome: SlotMapVote.Outcome) {
+        switch outcome {
+        case .askURL: self.ask(Array(Set(self.seeds).prefix(Self.asked)), areOfURL: true)
+        case .failed(let error): self.endRefresh(with: nil, error: error)
+        case .chosen(let map) where map.masters.isEmpty:
+            let advice = "no node of \(self.connector.configuration) serves any slot; see CLUSTER INFO"
+            let error = map.closedHost(of: nil).map { self.noPort(on: $0) } ?? LockError(.storeUnavailable, advice)
+            self.endRefresh(with: nil, error: error)
+        case .chosen(let map): self.endRefresh(with: map, error: nil)
         }
+    }
+
+    private func endRefresh(with found: SlotMap?, error: LockError?) {
         let (waiting, retired, isChanged) = self.state.withLock { state in
             state.isRefreshing = false
             state.refreshedAt = .now
@@ -332,6 +307,7 @@ package final class RedisCluster: Sendable {
             if let found {
                 if state.map?.hasOwners(of: found) == false { state.rearrangements += 1 }
                 state.map = found
+                state.voters = found.masters
                 let gone = state.nodes.filter { !found.masters.contains($0.key) }
                 for (address, node) in gone {
                     state.nodes[address] = nil
@@ -341,11 +317,8 @@ package final class RedisCluster: Sendable {
             defer { state.waiting = [] }
             return (state.waiting, retired, isChanged)
         }
-        for node in retired {
-            let wasListening = node.subscription.finalStatus == .listening
-            node.close()
-            if wasListening { self.onEvent(.lost) }
-        }
+        for node in retired { self.close(retired: node) }
+        self.refreshPeriodically()
         for done in waiting { done(error) }
         if self.state.withLock({ $0.isListening }) { if error == nil { self.listen() } else { self.listenLater() } }
         guard isChanged else { return }
@@ -354,19 +327,28 @@ package final class RedisCluster: Sendable {
         self.onEvent(.rearranged)
     }
 
-    /// Subscribes to messages at any known master, because the nodes forward all messages to each other.
+    private func close(retired node: RedisMaster) {
+        let wasListening = node.subscription.finalStatus == .listening
+        node.close()
+        if wasListening { self.onEvent(.lost) }
+    }
+
+    /// Subscribes to messages at any master that can be reached, because the nodes forward all messages to each other.
     package func listen() {
-        let isListening = self.state.withLock { state in
-            state.isListening = true
-            return state.nodes.values.contains { $0.subscription.isStarted }
+        self.state.withLock { $0.isListening = true }
+        let listeners = self.knownNodes.filter(\.subscription.isStarted)
+        guard listeners.allSatisfy(\.connection.isUnreachable) else { return }
+        let masters = self.state.withLock { state in state.voters.compactMap { state.nodes[$0] } }
+        guard let master = masters.filter(\.connection.isReady).randomElement() else {
+            guard listeners.isEmpty else { return }
+            return self.knownMaster(of: nil)?.subscription.start() ?? self.refresh(after: .zero) { _ in }
         }
-        self.refreshPeriodically()
-        if isListening { return }
-        if let master = self.knownMaster(of: nil) {
-            master.subscription.start()
-        } else {
-            self.refresh(after: .zero) { _ in }
+        // Two subscriptions would deliver each message twice, but waiters need one at the master of their lock.
+        for listener in listeners where !self.tracksKeys {
+            self.state.withLock { $0.nodes[listener.address] = nil }
+            self.close(retired: listener)
         }
+        master.subscription.start()
     }
 
     /// Tries to subscribe again after a pause, because no node was found.
@@ -383,8 +365,7 @@ package final class RedisCluster: Sendable {
         }
     }
 
-    /// Refreshes the map periodically, because requests that wait for messages send no commands.
-    package func refreshPeriodically() {
+    private func refreshPeriodically() {
         let isNew = self.state.withLock { state in
             defer { state.isWatching = true }
             return !state.isWatching
@@ -401,56 +382,26 @@ package final class RedisCluster: Sendable {
     }
 }
 
-/// Collects slot maps until one can be chosen.
-final class SlotMapCollector: Sendable {
-    /// The reply of one node.
-    struct Report: Sendable {
-        let map: SlotMap
-        /// The latest configuration epoch that the node knows.
-        let epoch: Int64
+/// Collects the replies of a vote from several threads, and reports its outcome once.
+private final class SlotMapCollector: Sendable {
+    private let vote: Mutex<SlotMapVote?>
+    private let done: @Sendable (SlotMapVote.Outcome) -> Void
+
+    init(_ vote: SlotMapVote, done: @escaping @Sendable (SlotMapVote.Outcome) -> Void) {
+        self.vote = Mutex(vote)
+        self.done = done
     }
 
-    private struct State {
-        var missing: Int
-        var best: Report?
-        var error: LockError?
-        var done: (@Sendable (Result<Report, LockError>) -> Void)?
+    /// Adds the reply of a node, and ends the vote if that decides it.
+    func put(_ reply: Result<SlotMap, LockError>) {
+        self.vote.withLock { $0?.add(reply) }
+        self.close(if: \.isDecided)
     }
 
-    private let state: Mutex<State>
+    /// Ends the vote if any node has reported a map.
+    func closeIfAnswered() { self.close(if: \.hasVotes) }
 
-    init(count: Int, done: @escaping @Sendable (Result<Report, LockError>) -> Void) {
-        self.state = Mutex(State(missing: count, done: done))
-    }
-
-    /// Adds the reply of a node, and closes the collector after the last one.
-    func put(_ report: Result<Report, LockError>) {
-        self.close { state in
-            state.missing -= 1
-            switch report {
-            case .success(let report):
-                // With the same epoch, prefer the map that covers more slots.
-                let rank = { (report: Report) in (report.epoch, report.map.covered) }
-                if state.best.map({ rank($0) < rank(report) }) ?? true { state.best = report }
-            case .failure(let error):
-                // A refusal is more useful to the caller than the outage of another node.
-                if state.error == nil || error.code == .storeRefused { state.error = error }
-            }
-            return state.missing == 0
-        }
-    }
-
-    /// Closes the collector if any node has replied.
-    func closeIfAnswered() { self.close { $0.best != nil } }
-
-    private func close(if isOver: (inout State) -> Bool) {
-        let end = self.state.withLock {
-            state -> (Result<Report, LockError>, @Sendable (Result<Report, LockError>) -> Void)? in
-            guard isOver(&state), let done = state.done else { return nil }
-            state.done = nil
-            let error = state.error ?? LockError(.storeUnavailable, "no node of the cluster answered")
-            return (state.best.map { .success($0) } ?? .failure(error), done)
-        }
-        if let (result, done) = end { done(result) }
+    private func close(if isOver: (SlotMapVote) -> Bool) {
+        if let vote = self.vote.withLock({ $0.map(isOver) == true ? $0.take() : nil }) { self.done(vote.outcome) }
     }
 }

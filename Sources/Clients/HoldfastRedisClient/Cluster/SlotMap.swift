@@ -14,6 +14,8 @@ package struct SlotMap: Sendable, Hashable {
     package private(set) var masters: [RedisAddress] = []
     /// The replicas, which can report the slot map too.
     package private(set) var replicas: [RedisAddress] = []
+    /// The ids of the nodes, if the server tells them.
+    private var nodeIDs: Set<String> = []
     private var owners = Array(repeating: Self.nobody, count: RedisSlot.count)
     /// The masters without a port for connections of the configured kind.
     ///
@@ -38,6 +40,7 @@ package struct SlotMap: Sendable, Hashable {
             guard let parts = range.elements, parts.count >= 3, let first = parts[0].number.flatMap({ RedisSlot($0) }),
                 let last = parts[1].number.flatMap({ RedisSlot($0) }), first <= last
             else { throw Self.unreadable }
+            self.nodeIDs.formUnion(parts[2...].compactMap { $0.elements?.dropFirst(2).first?.text })
             let master = try Self.address(parts[2], from: asked)
             if master == nil, parts[2].elements?[1].number == 0 {
                 let host = parts[2].elements?[0].text ?? ""
@@ -86,6 +89,11 @@ package struct SlotMap: Sendable, Hashable {
 
     /// Returns whether each slot has the same master in another map.
     func hasOwners(of other: SlotMap) -> Bool { self.masters == other.masters && self.owners == other.owners }
+
+    /// Returns whether another map may be of the same cluster, which it is if both have a node in common.
+    func isRelated(to other: SlotMap) -> Bool {
+        self.nodeIDs.isEmpty || other.nodeIDs.isEmpty || !self.nodeIDs.isDisjoint(with: other.nodeIDs)
+    }
 
     /// The number of slots that have a master.
     package var covered: Int { self.owners.count { $0 != Self.nobody } }

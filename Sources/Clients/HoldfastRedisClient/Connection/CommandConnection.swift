@@ -89,6 +89,12 @@ package final class CommandConnection: RedisConnectionDelegate {
     /// Whether commands can be sent now.
     package var isReady: Bool { self.connection.channel != nil }
 
+    /// Whether the last attempt to connect has failed.
+    var isUnreachable: Bool { self.connection.isUnreachable }
+
+    /// Whether the last connected server reported that it is neither a node of a cluster nor a proxy.
+    var isStandalone: Bool { self.connection.isStandalone }
+
     /// A number that differs for each time that the connection is opened; `nil` if it is not ready.
     package var session: Int? { self.connection.session }
 
@@ -234,7 +240,7 @@ package final class CommandConnection: RedisConnectionDelegate {
     }
 
     /// The reason why no command can succeed at the moment.
-    private var outage: LockError? { self.connection.refusal ?? (self.failsFast ? self.connection.outage : nil) }
+    var outage: LockError? { self.connection.refusal ?? (self.failsFast ? self.connection.outage : nil) }
 
     private func submit(_ request: CommandRequest, for promise: ReplyPromise, by deadline: NIODeadline, mayPoll: Bool) {
         let command = CollectionOfOne(CommandInbox.QueuedCommand(request, for: promise, by: deadline))

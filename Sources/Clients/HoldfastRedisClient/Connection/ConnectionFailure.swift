@@ -10,6 +10,8 @@ package enum ConnectionFailure: Sendable {
     case silent
     /// The server closed the connection.
     case closedByServer
+    /// The address leads to another server now.
+    case moved
     /// The network connection failed.
     case failed(String)
     /// The server cannot be used at the moment.
@@ -27,7 +29,7 @@ package enum ConnectionFailure: Sendable {
     var isRefusal: Bool {
         switch self {
         case .refused, .insecure: true
-        case .unreachable, .silent, .unfit, .closedByServer, .failed, .unreadable, .unasked: false
+        case .unreachable, .silent, .unfit, .closedByServer, .moved, .failed, .unreadable, .unasked: false
         }
     }
 
@@ -38,6 +40,7 @@ package enum ConnectionFailure: Sendable {
             case .unreachable(let reason), .failed(let reason): reason
             case .silent: "it does not answer"
             case .closedByServer: "it closes connections"
+            case .moved: "its address has moved to another server"
             case .insecure, .unreadable, .unasked, .refused, .unfit: self.error(for: configuration).message
             }
         return LockError(
@@ -59,6 +62,11 @@ package enum ConnectionFailure: Sendable {
             )
         case .closedByServer:
             return LockError(.storeUnavailable, "Redis at \(address) closed the connection; the outcome is unknown")
+        case .moved:
+            return LockError(
+                .storeUnavailable,
+                "another Redis server has taken over at \(address); the outcome is unknown"
+            )
         case .insecure(let reason): return LockError(.storeRefused, "no TLS with Redis at \(address): \(reason)")
         case .failed(let reason):
             return LockError(.storeUnavailable, "the connection to Redis at \(address) failed (\(reason))")

@@ -14,14 +14,16 @@ package struct Connector: Sendable {
     private static let readSize = 16 * 1024
 
     /// The address and options of the server.
-    package let configuration: RedisConfiguration
+    package private(set) var configuration: RedisConfiguration
     /// The event loop of the connections.
     package let loop: any EventLoop
     private let security: TransportSecurity?
     /// Asks the Sentinels, if they are used.
     let sentinelClient: SentinelClient?
     /// Receives warnings about the configuration of the server.
-    let warnings: ServerWarnings?
+    private(set) var warnings: ServerWarnings?
+    /// The connections that this connector opens; `nil` if they do not move together.
+    private(set) var group: ConnectionGroup? = ConnectionGroup()
 
     /// Creates a connector and reads the files for TLS, without connecting.
     ///
@@ -44,6 +46,23 @@ package struct Connector: Sendable {
         self.sentinelClient = try configuration.sentinels.map { sentinels throws(LockError) in
             try SentinelClient(sentinels, for: configuration, loop: loop)
         }
+    }
+
+    /// Whether only a new connection tells which master the address stands for.
+    var hasMovableEndpoint: Bool {
+        let configuration = self.configuration
+        return configuration.socketPath == nil && configuration.sentinels == nil && !configuration.isSentinel
+            && !configuration.isClusterNode && !configuration.isReplica
+    }
+
+    /// A connector to the same address, whose connections accept any server and are not counted.
+    var forProbes: Connector {
+        var connector = self
+        connector.configuration.allowsEviction = true
+        connector.configuration.statistics = nil
+        connector.warnings = nil
+        connector.group = nil
+        return connector
     }
 
     /// The address of the master that Sentinels reported last, if they are used.

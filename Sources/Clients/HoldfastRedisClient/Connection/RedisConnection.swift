@@ -43,6 +43,8 @@ final class RedisConnection: Sendable {
         var openedAt = NIODeadline.distantPast
         /// The address that the connection leads to, if Sentinels reported it.
         var target: RedisAddress?
+        var occasion = ConnectionGroup.Occasion.ordinary
+        var isUnreachable = false
     }
 
     /// How long a refusal is remembered, for example because of a wrong password, before the next attempt.
@@ -53,7 +55,10 @@ final class RedisConnection: Sendable {
     /// Whether there may be a refusal or an outage, so that most commands need not take the lock to check.
     private let mayBeDown = Atomic(false)
 
-    init(_ connector: Connector) { self.connector = connector }
+    init(_ connector: Connector) {
+        self.connector = connector
+        connector.group?.add(self)
+    }
 
     var loop: any EventLoop { self.connector.loop }
     /// The address of the master that Sentinels reported last, if they are used.
@@ -80,6 +85,9 @@ final class RedisConnection: Sendable {
     var outage: LockError? {
         self.mayBeDown.load(ordering: .acquiring) ? self.state.withLock { $0.outage } : nil
     }
+
+    /// Whether the last attempt to connect has failed.
+    var isUnreachable: Bool { self.state.withLock { $0.isUnreachable } }
 
     /// The error for callers whose commands were not sent.
     var unsent: LockError {
@@ -160,7 +168,19 @@ final class RedisConnection: Sendable {
             }
             guard isOlder else { return }
         }
-        self.reset(.silent)
+        self.reopen(on: .demotion)
+    }
+
+    /// Replaces the connection at once, because another one of its group has reached another server.
+    ///
+    /// Must be called on the event loop.
+    func follow() { self.reopen(on: .following) }
+
+    private func reopen(on occasion: ConnectionGroup.Occasion) {
+        self.reset(.moved)
+        // A connection that opens only at its next use may be the first to see a further move.
+        let isWanted = self.state.withLock { $0.delegate }?.wantsConnection ?? false
+        self.state.withLock { $0.occasion = isWanted || occasion == .demotion ? occasion : .ordinary }
         let mustOpen = self.state.withLock { state in
             guard case .pausing = state.phase else { return false }
             state.phase = .idle
@@ -260,6 +280,7 @@ final class RedisConnection: Sendable {
                     if hasOpened {
                         state.isStandalone = handshake.isStandalone
                         state.outage = nil
+                        state.isUnreachable = false
                         state.unsent = nil
                         self.mayBeDown.store(false, ordering: .releasing)
                         state.openedAt = .now()
@@ -278,6 +299,8 @@ final class RedisConnection: Sendable {
             self.ended(refusal.code == .storeUnavailable ? .unfit(refusal) : .refused(refusal), attempt: attempt)
         } else if hasOpened {
             for warning in warnings { self.connector.warn(warning) }
+            let occasion = self.state.withLock { exchange(&$0.occasion, with: .ordinary) }
+            self.connector.group?.opened(self, on: occasion, by: self.connector)
             delegate?.connectionOpened()
         } else if isReady {
             delegate?.connectionReceived(replies)
@@ -307,6 +330,7 @@ final class RedisConnection: Sendable {
             case .connecting: break
             case .greeting(let open, _), .ready(let open): channel = open
             }
+            state.isUnreachable = if case .ready = state.phase { false } else { true }
             if failure.isRefusal {
                 state.phase = .refused(error, until: .now() + Self.refusalMemory)
             } else {
@@ -329,7 +353,7 @@ final class RedisConnection: Sendable {
     private func explained(_ failure: ConnectionFailure, attempt: Int) -> ConnectionFailure {
         switch failure {
         case .closedByServer, .failed: break
-        case .unreachable, .silent, .unfit, .insecure, .unreadable, .unasked, .refused: return failure
+        case .unreachable, .silent, .moved, .unfit, .insecure, .unreadable, .unasked, .refused: return failure
         }
         let parting = self.state.withLock { state -> LockError? in
             guard state.attempt == attempt, case .greeting(_, let handshake) = state.phase else { return nil }

@@ -16,7 +16,7 @@ package final class Subscription: RedisConnectionDelegate {
         case message([UInt8])
         /// The connection was lost and is ready again; messages in between were lost.
         case interrupted
-        /// The slots of a cluster have moved; messages may have been lost.
+        /// The slots of a cluster have moved; messages on shard channels may have been lost.
         case rearranged
         /// Tracked keys have changed; `nil` for all keys, also when tracking has ended.
         case changed([String]?)
@@ -67,7 +67,7 @@ package final class Subscription: RedisConnectionDelegate {
     }
 
     /// The pause before another attempt after the server refused to subscribe.
-    private static let refusalPause: TimeAmount = .seconds(60)
+    private static let refusalPause: TimeAmount = .nanoseconds(Limits.endpointCheckInterval.nanoseconds)
     /// The same for a refusal that ends by itself: Redis 8 refuses while it is full.
     private static let passingRefusalPause: TimeAmount = .milliseconds(500)
     /// The number of connections that must be lost while subscribing before the server counts as refusing.

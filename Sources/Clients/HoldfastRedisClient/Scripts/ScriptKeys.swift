@@ -15,7 +15,7 @@ package protocol ScriptKeys: Sendable {
     /// Writes the keys in the form of ``CommandEncoder/keyEncoding``.
     func encode(_ encoder: inout CommandEncoder)
 
-    /// Finds the node that can run a script on the keys while their slot migrates, and moves keys there if necessary.
+    /// Finds the node that can run a script on the keys while their slot migrates.
     ///
     /// - Parameters:
     ///   - source: The node that the slot leaves.

@@ -8,11 +8,39 @@ import HoldfastRedisClient
 /// The type has no side effects.
 package enum Diagnosis {
     /// Returns the findings for a reply to `INFO`.
-    package static func findings(info: String, allowsEviction: Bool = true) -> [Finding] {
+    ///
+    /// - Parameters:
+    ///   - info: The reply.
+    ///   - allowsEviction: Whether the URL accepts a server that evicts keys.
+    ///   - failsOver: Whether Sentinels or a cluster replace this master when it fails.
+    ///   - waitsForReplicas: Whether grants wait for replicas.
+    /// - Returns: The findings.
+    package static func findings(
+        info: String,
+        allowsEviction: Bool = true,
+        failsOver: Bool = false,
+        waitsForReplicas: Bool = false
+    ) -> [Finding] {
         [
-            Self.version(info), Self.role(info), Self.memory(info, allowsEviction: allowsEviction),
+            Self.version(info), Self.role(info, failsOver: failsOver, waitsForReplicas: waitsForReplicas),
+            Self.memory(info, allowsEviction: allowsEviction),
             Self.persistence(info),
         ]
+    }
+
+    /// Returns a finding if a node is sending or receiving slots, from its reply to `CLUSTER NODES`.
+    package static func openSlots(nodes: String) -> Finding? {
+        let slots = nodes.split(whereSeparator: \.isWhitespace).filter { $0.hasPrefix("[") }.map {
+            $0.dropFirst().prefix(while: \.isNumber)
+        }
+        guard !slots.isEmpty else { return nil }
+        return Finding(
+            name: "open slots",
+            value: slots.prefix(10).joined(separator: ", "),
+            severity: .warning,
+            advice: "locks and jobs there can fail until the slot has moved; finish a resharding that has stopped with "
+                + "redis-cli --cluster fix"
+        )
     }
 
     /// Returns a duration in milliseconds with two decimals.
@@ -32,17 +60,23 @@ package enum Diagnosis {
         )
     }
 
-    private static func role(_ info: String) -> Finding {
-        let replicas = Handshake.field("connected_slaves", of: info) ?? "0"
-        guard Handshake.field("role", of: info) == "slave" else {
-            return Finding(
-                name: "role",
-                value: "master with \(replicas) replicas",
-                severity: replicas == "0" ? .ok : .warning,
-                advice: replicas == "0" ? nil : "a failover may lose the newest locks; holders learn it when they renew"
-            )
+    private static func role(_ info: String, failsOver: Bool, waitsForReplicas: Bool) -> Finding {
+        guard Handshake.field("role", of: info) != "slave" else {
+            return Finding(name: "role", value: "replica", severity: .problem, advice: "connect to the master")
         }
-        return Finding(name: "role", value: "replica", severity: .problem, advice: "connect to the master")
+        let replicas = Handshake.field("connected_slaves", of: info) ?? "0"
+        let advice: String? =
+            if replicas == "0" {
+                failsOver ? "no server can take over when this master fails; add a replica" : nil
+            } else {
+                waitsForReplicas ? nil : "a failover may lose the newest locks; add replicas=1 to the URL"
+            }
+        return Finding(
+            name: "role",
+            value: "master with \(replicas) replicas",
+            severity: advice == nil ? .ok : .warning,
+            advice: advice
+        )
     }
 
     private static func memory(_ info: String, allowsEviction: Bool) -> Finding {

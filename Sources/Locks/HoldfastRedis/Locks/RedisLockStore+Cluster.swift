@@ -10,10 +10,7 @@ extension RedisLockStore {
     func master(of resource: Resource) async throws(LockError) -> RedisMaster {
         switch self.servers {
         case .one(let master): return master
-        case .cluster(let cluster):
-            // Waiting requests send no commands whose replies would report a changed cluster.
-            cluster.refreshPeriodically()
-            return try await cluster.master(of: self.commands.keys(of: resource).slot)
+        case .cluster(let cluster): return try await cluster.master(of: self.commands.keys(of: resource).slot)
         }
     }
 

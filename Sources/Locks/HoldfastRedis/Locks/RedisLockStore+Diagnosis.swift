@@ -18,6 +18,9 @@ extension RedisLockStore: DiagnosableStore {
 
     private static var leastPermissions: String { "least permissions" }
 
+    /// Whether Sentinels or a cluster replace the master when it fails.
+    private var failsOver: Bool { self.configuration.sentinels != nil || self.configuration.isClusterNode }
+
     /// Checks the configuration of the servers; see ``DiagnosableStore/diagnose()``.
     ///
     /// Takes about ten round trips, on a cluster for each master. Settings that the user has no permission to read are
@@ -50,12 +53,17 @@ extension RedisLockStore: DiagnosableStore {
         findings.append(await self.clockOffset(roundTrip: latency))
         do {
             let reply = try await self.client.run(["INFO"])
-            findings += Diagnosis.findings(info: reply.text ?? "", allowsEviction: self.configuration.allowsEviction)
+            findings += Diagnosis.findings(
+                info: reply.text ?? "",
+                allowsEviction: self.configuration.allowsEviction,
+                failsOver: self.failsOver,
+                waitsForReplicas: self.configuration.replicas > 0
+            )
         } catch {
             findings.append(Self.unseen("settings", error: error, permission: "+info"))
         }
         findings.append(await self.minimumReplicas())
-        if !self.configuration.isClusterNode { findings.append(await self.keyspace()) }
+        findings += await self.configuration.isClusterNode ? self.openSlots() : [self.keyspace()]
         findings.append(self.permissions())
         findings.append(await self.messages(master))
         return findings
@@ -160,7 +168,7 @@ extension RedisLockStore: DiagnosableStore {
             let parts = try ScriptReplies.elements(reply)
             let count = parts.count == 2 ? parts[1].text ?? "0" : "0"
             // A server without failover needs no replicas.
-            let isLone = count == "0" && (self.configuration.sentinels != nil || self.configuration.isClusterNode)
+            let isLone = count == "0" && self.failsOver
             return Finding(
                 name: "min-replicas-to-write",
                 value: count,
@@ -171,6 +179,16 @@ extension RedisLockStore: DiagnosableStore {
             )
         } catch {
             return Self.unseen("min-replicas-to-write", error: error, permission: "+config|get")
+        }
+    }
+
+    /// Checks whether a node of a cluster is sending or receiving slots.
+    private func openSlots() async -> [Finding] {
+        do {
+            let nodes = try await self.client.run(["CLUSTER", "NODES"]).text ?? ""
+            return Diagnosis.openSlots(nodes: nodes).map { [$0] } ?? []
+        } catch {
+            return [Self.unseen("open slots", error: error, permission: "+cluster|nodes")]
         }
     }
 

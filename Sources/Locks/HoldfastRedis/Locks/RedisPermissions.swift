@@ -32,7 +32,7 @@ public enum RedisPermissions {
     /// The additional commands on a cluster: its slot map, and the shard channels of Redis 7.
     ///
     /// A server rejects a rule with an unknown command, so leave out `ssubscribe` and `spublish` on older servers.
-    static let clusterCommands = ["cluster|info", "cluster|slots", "asking", "ssubscribe", "spublish"]
+    static let clusterCommands = ["cluster|slots", "asking", "ssubscribe", "spublish"]
 
     /// Returns the rules for `ACL SETUSER`: keys, channels and commands.
     ///

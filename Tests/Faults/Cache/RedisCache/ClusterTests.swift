@@ -182,6 +182,41 @@ struct ClusterCacheTests {
         for (old, new) in zip(versions, more) { #expect(try #require(new.version) > old) }
     }
 
+    @Test(.row("R11"))
+    func `the bus leaves a silent master long before its failover`() async throws {
+        let servers = try await RedisClusterServers(nodeTimeout: .seconds(60))
+        let bus = RedisCacheBus(try RedisCacheConnection(url: servers.url))
+        let log = BusLog(bus)
+        try await running([bus]) {
+            try await log.wait("for messages") { $0.last == .listening }
+            let master = try #require(
+                try servers.servers.first {
+                    try $0.execute("CLIENT", "LIST", "TYPE", "PUBSUB").contains("name=holdfast")
+                }
+            )
+            master.pause()
+            try await eventually("no messages come", within: .seconds(8)) {
+                try? await bus.publish([7])
+                return !BusLog.messages(log.events).isEmpty
+            }
+        }
+    }
+
+    @Test(.row("R12"))
+    func `a new slot map does not interrupt the bus`() async throws {
+        let servers = try await RedisClusterServers()
+        let bus = RedisCacheBus(try RedisCacheConnection(url: servers.url))
+        let log = BusLog(bus)
+        try await running([bus]) {
+            try await log.wait("for messages") { $0.last == .listening }
+            let old = try servers.owner(of: "x")
+            try await servers.move(slotOf: "x", to: try #require(servers.servers.prefix(3).first { $0 !== old }))
+            // The map is read every 5 s.
+            try await Task.sleep(for: .seconds(6))
+            #expect(log.events == [.listening])
+        }
+    }
+
     @Test
     func `the documented minimum permissions are sufficient on a cluster`() async throws {
         let servers = try await RedisClusterServers()

@@ -34,6 +34,11 @@ struct ClusterMoveTests {
         return (from, try #require(others.first))
     }
 
+    /// Moves keys as the operator's tool does, which fails if a key is on both nodes.
+    private static func migrate(_ keys: [String], from source: RedisServer, to target: RedisServer) throws {
+        #expect(try source.execute(["MIGRATE", "127.0.0.1", "\(target.port)", "", "0", "5000", "KEYS"] + keys) == "OK")
+    }
+
     @Test(.row("R12"))
     func `during a long slot migration, locks are renewed for many leases, released and acquired`() async throws {
         let servers = try await RedisClusterServers()
@@ -48,7 +53,8 @@ struct ClusterMoveTests {
                 try await locks.acquire(names[4], mode: .shared, lease: .seconds(5))
             )
             try await servers.move(slotOf: "x", to: to) {
-                // What is there stays, what was there is taken again, what was never there is taken too.
+                // What is there stays, what was never there is taken, and a free lock is taken once its record has moved.
+                try Self.migrate(["hf:{\(names[2].name)}:h"], from: from, to: to)
                 let again = try await locks.acquire(names[2], lease: .seconds(5))
                 #expect(again.fencingToken > before)
                 let new = try await locks.acquire(names[5], lease: .seconds(5))
@@ -57,6 +63,7 @@ struct ClusterMoveTests {
                 #expect(await given.release() == .released)
                 #expect(await shown.release() == .released)
                 #expect(await again.release() == .released)
+                try Self.migrate(["hf:{\(names[3].name)}:h"], from: from, to: to)
                 #expect(try await locks.withLock(names[3], lease: .seconds(5)) { $0.fencingToken } > given.fencingToken)
                 #expect(try await locks.tryAcquire(names[0]) == nil, "two hold the lock")
                 #expect(await new.release() == .released)
@@ -77,14 +84,15 @@ struct ClusterMoveTests {
     func `services that contend for locks in a slot with an unfinished migration never overlap`() async throws {
         let servers = try await RedisClusterServers()
         let names = try self.names(2)
-        let (_, to) = try self.target(servers)
+        let (from, to) = try self.target(servers)
         let tallies = [Tally(), Tally()]
-        // One was used before, and its record is there; one is new.
+        // One was used before, and its record has moved; one is new.
         let first = try self.store(servers)
         let warm = Make.request(names[0])
         #expect(try await first.acquire(warm).token != nil)
         #expect(try await first.release(warm.key) == .released)
         try await servers.move(slotOf: "x", to: to) {
+            try Self.migrate(["hf:{\(names[0].name)}:h"], from: from, to: to)
             try await withThrowingTaskGroup(of: Void.self) { group in
                 for _ in 0..<3 {
                     let store = try self.store(servers)
@@ -108,11 +116,13 @@ struct ClusterMoveTests {
     }
 
     @Test(.row("R12"))
-    func `a lock whose keys are on both nodes of a slot migration is renewed, released and handed over`() async throws {
+    func `a lock whose keys are on both nodes waits for the rest of them, and its neighbour is handed over`()
+        async throws
+    {
         let servers = try await RedisClusterServers()
         let names = try self.names(3)
         let (from, to) = try self.target(servers)
-        let (a, b) = (try self.store(servers), try self.store(servers))
+        let (a, b) = (try self.store(servers, "timeout=1s"), try self.store(servers, "timeout=1s"))
         let held = names.map { Make.request($0, lease: .seconds(30)) }
         for request in held { #expect(try await a.acquire(request).token != nil) }
         let waiter = Make.request(names[2], lease: .seconds(30), claimTimeout: .seconds(10))
@@ -122,10 +132,14 @@ struct ClusterMoveTests {
             let port = "\(to.port)"
             #expect(try from.execute("MIGRATE", "127.0.0.1", port, names[0].name, "0", "5000") == "OK")
             #expect(try from.execute("MIGRATE", "127.0.0.1", port, "hf:{\(names[1].name)}:h", "0", "5000") == "OK")
-            for _ in 0..<2 {
-                let replies = try await a.renew(held.map { Renewal(key: $0.key, lease: .seconds(30)) })
-                #expect(replies == Array(repeating: .renewed(revokeRequested: false), count: 3))
+            let renewals = held.map { Renewal(key: $0.key, lease: .seconds(30)) }
+            #expect(try await a.renew(renewals) == [.unknown, .unknown, .renewed(revokeRequested: false)])
+            for name in names.prefix(2) {
+                let error = await #expect(throws: LockError.self) { try await b.acquire(Make.request(name)) }
+                #expect(error?.code == .storeUnavailable)
             }
+            try Self.migrate(["hf:{\(names[0].name)}:h", names[1].name], from: from, to: to)
+            #expect(try await a.renew(renewals) == Array(repeating: .renewed(revokeRequested: false), count: 3))
             #expect(try await b.acquire(Make.request(names[0], contention: .fail)).isBusy)
             #expect(try await a.release(held[2].key) == .released)
             #expect(await signals.receive(.granted(waiter.id)))
@@ -150,11 +164,8 @@ struct ClusterMoveTests {
             #expect(try await b.withdraw(waiter.key) == .withdrawn)
         }
         try await servers.move(slotOf: "x", to: to) {
-            // All of the first is there already, and half of the second.
-            let there = [names[0].name, "hf:{\(names[0].name)}:h", "hf:{\(names[1].name)}:h"]
-            for key in there {
-                #expect(try from.execute("MIGRATE", "127.0.0.1", "\(to.port)", key, "0", "5000") == "OK")
-            }
+            // The first has moved already.
+            try Self.migrate([names[0].name, "hf:{\(names[0].name)}:h"], from: from, to: to)
             for request in held {
                 let replies = try await a.renew([Renewal(key: request.key, lease: .seconds(30))])
                 #expect(replies == [.renewed(revokeRequested: false)])
@@ -228,27 +239,21 @@ struct ClusterMoveTests {
     }
 
     @Test(.row("R12"))
-    func `a client that dies between copying and deleting a migrating key does not cost the holder its lock`()
+    func `a request for a lock with a key on the old node copies nothing, and waits until that key has moved`()
         async throws
     {
         let servers = try await RedisClusterServers()
         let name = try self.names(1)[0]
         let (from, to) = try self.target(servers)
-        let a = try self.store(servers)
-        let held = Make.request(name, lease: .seconds(30))
-        #expect(try await a.acquire(held).token != nil)
-        try await servers.move(slotOf: "x", to: to) {
-            let record = "hf:{\(name.name)}:h"
-            #expect(try from.execute("MIGRATE", "127.0.0.1", "\(to.port)", record, "0", "5000") == "OK")
-            let secret = try from.execute("GET", name.name)
-            // The copy is there, and lives for less than what it is a copy of.
-            let copy = "printf 'ASKING\\nSET \(name.name) \(secret) NX PX 9000\\n' | redis-cli -p \(to.port)"
-            let copier = try ChildProcess("/bin/sh", arguments: ["-c", copy])
-            try await eventually("no copy") { copier.hasExited }
-            #expect(try await a.status(of: name).holders.first?.remaining ?? .zero > .seconds(10))
-            let replies = try await a.renew([Renewal(key: held.key, lease: .seconds(30))])
-            #expect(replies == [.renewed(revokeRequested: false)])
-            #expect(try await a.release(held.key) == .released)
+        try await withLockService(store: try self.store(servers)) { locks in
+            let before = try await locks.withLock(name) { $0.fencingToken }
+            try await servers.move(slotOf: "x", to: to) {
+                async let token = locks.withLock(name) { $0.fencingToken }
+                try await Task.sleep(for: .milliseconds(500))
+                #expect(try to.execute("DBSIZE") == "0")
+                try Self.migrate(["hf:{\(name.name)}:h"], from: from, to: to)
+                #expect(try await token > before)
+            }
         }
     }
 }

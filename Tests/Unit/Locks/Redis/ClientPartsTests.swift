@@ -230,6 +230,24 @@ struct ClientPartsTests {
     }
 
     @Test
+    func `a master that can fail over needs a replica, and one that is waited for is no risk`() {
+        func severity(replicas: Int, waits: Bool) -> Finding.Severity {
+            let info = "role:master\nconnected_slaves:\(replicas)"
+            return Diagnosis.findings(info: info, failsOver: true, waitsForReplicas: waits)[1].severity
+        }
+        #expect(severity(replicas: 0, waits: false) == .warning)
+        #expect(severity(replicas: 1, waits: false) == .warning)
+        #expect(severity(replicas: 1, waits: true) == .ok)
+    }
+
+    @Test
+    func `slots that are on their way are named`() {
+        let node = "07c3 127.0.0.1:7000@17000 myself,master - 0 0 1 connected 0-5460"
+        #expect(Diagnosis.openSlots(nodes: node + "\n") == nil)
+        #expect(Diagnosis.openSlots(nodes: node + " [93->-292f] [6001-<-e7d1]\n")?.value == "93, 6001")
+    }
+
+    @Test
     func `findings follow what INFO says`() {
         let bad = "redis_version:5.0.3\r\nrole:slave\r\nmaxmemory_policy:allkeys-lru\r\naof_enabled:0\r\n"
         let severities = Diagnosis.findings(info: bad).map(\.severity)

@@ -75,7 +75,6 @@ struct ReplyFuzzTests {
         var answers = Self.readers.count { $0(answer) }
         if MasterReport(reply) != nil { answers += 1 }
         if let text = reply.text, ServerUptime.Report(info: text).clock != nil { answers += 1 }
-        if case .string(let bytes) = reply, MigratingKey.isWhole(bytes) { answers += 1 }
         return answers
     }
 
@@ -145,9 +144,6 @@ struct ReplyFuzzTests {
             }
             var handshake = Handshake(RedisConfiguration())
             _ = try? handshake.receive(replies)
-            if replies.count >= 3, MigratingKey(Array(replies.prefix(3)), of: Self.commands.keys(of: resource)) != nil {
-                answers += 1
-            }
         }
         // Damage does not make everything unreadable.
         #expect(answers > Self.streamsPerBlock / 20)
