@@ -146,7 +146,8 @@ package final class LibpqSession: PostgresSession {
 
     private func wake() { _ = unsafe write(self.wakeUp.writing, [UInt8(1)], 1) }
 
-    private func end(_ failure: PostgresFailure) {
+    /// Ends the session, and fails its statement.
+    func end(_ failure: PostgresFailure) {
         // From now on, only the thread uses the connection.
         let last = self.state.withLock { state in
             let cancellation = state.connection?.isBusy == true ? CancelRequests.Pending() : state.cancellation
@@ -174,7 +175,7 @@ package final class LibpqSession: PostgresSession {
         // A name can have a second address.
         if plan.secondsPerHost > 0 { self.limitLogin(toSeconds: (plan.servers.count + 1) * plan.secondsPerHost) }
         let connection: Libpq
-        do { connection = try search.connection(by: plan) } catch { return self.end(error) }
+        do { connection = try search.connection(by: plan, for: self) } catch { return self.end(error) }
         let backend = BackendReaper.Backend(pid: connection.backend, mark: self.mark)
         let closing = ClosingConnection(connection)
         self.serve(connection)

@@ -17,9 +17,16 @@ final class PoolConnections: Sendable {
     /// Whether that connection leads where the others do, so that it can replace one.
     private let listensOnSameServer: Bool
     private let source: TimedSession.Source
+    /// What finds the server; `nil` with another driver.
+    private let search: PrimarySearch?
     private let state: Mutex<PoolState<TimedSession, Caller>>
 
-    init(settings: PostgresSettings, connect: @escaping Connect, connectForListening: Connect? = nil) {
+    init(
+        settings: PostgresSettings,
+        connect: @escaping Connect,
+        connectForListening: Connect? = nil,
+        search: PrimarySearch? = nil
+    ) {
         // Statements need two connections.
         let listens = settings.listens && settings.poolSize > 2
         let slots = TimedSemaphore(permits: settings.poolSize)
@@ -29,22 +36,25 @@ final class PoolConnections: Sendable {
         self.listening = listens ? ListeningConnection(from: source(connectForListening ?? connect)) : nil
         self.listensOnSameServer = connectForListening == nil
         self.source = source(connect)
+        self.search = search
         self.state = Mutex(PoolState(size: settings.poolSize - (listens ? 1 : 0)))
     }
 
     /// Returns the connections that all pools of this process with one URL share.
     static func shared(for url: PostgresURL) -> PoolConnections {
         let reaper = BackendReaper()
-        func connect(to endpoint: PostgresURL.Endpoint, isForListening: Bool) -> Connect {
-            let search = PrimarySearch(endpoint, timeout: url.settings.timeout)
-            return { try await LibpqSession(search, isForListening: isForListening, reaper: reaper) }
+        func connect(by search: PrimarySearch, isForListening: Bool) -> Connect {
+            { try await LibpqSession(search, isForListening: isForListening, reaper: reaper) }
         }
         return Self.byURL.withLock { known in
             if let connections = known[url]?.connections { return connections }
+            let search = PrimarySearch(url.endpoint, timeout: url.settings.timeout)
+            let searchForListening = url.listener.map { PrimarySearch($0, timeout: url.settings.timeout) }
             let connections = PoolConnections(
                 settings: url.settings,
-                connect: connect(to: url.endpoint, isForListening: false),
-                connectForListening: url.listener.map { connect(to: $0, isForListening: true) }
+                connect: connect(by: search, isForListening: false),
+                connectForListening: searchForListening.map { connect(by: $0, isForListening: true) },
+                search: search
             )
             known = known.filter { $0.value.connections != nil }
             known[url] = Reference(connections: connections)
@@ -62,6 +72,7 @@ final class PoolConnections: Sendable {
         do {
             let reply = try await session.call(within: self.source.timeout, call)
             self.release(session, priority: priority)
+            self.search?.checkIfDue()
             return reply
         } catch {
             if error.endsSession {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Dispatch
 import HoldfastCore
 import Synchronization
 
@@ -8,6 +9,9 @@ import Synchronization
 /// libpq's `target_session_attrs` relies on what it is told at the login. PgBouncer repeats there what its server said
 /// once, also after that has failed or changed its role. So each server is asked with a statement.
 /// And libpq stops at a host that refuses the login, so the search begins again after that one.
+///
+/// An address can come to lead to another primary while the former one stays up. So the newest login decides where the
+/// sessions belong, and ends those of another server. ``checkIfDue()`` makes a login when there was none for a while.
 final class PrimarySearch: Sendable {
     /// The servers to try, from the URL, the environment and the service file.
     struct Plan {
@@ -29,13 +33,37 @@ final class PrimarySearch: Sendable {
         }
     }
 
+    /// A connection to a server that was accepted.
+    struct Login {
+        let connection: Libpq
+        /// When the server was started, which tells it from its copies; `nil` if the URL accepts any server.
+        let serverStart: String?
+    }
+
+    private struct Member {
+        weak var session: LibpqSession?
+        let serverStart: String
+    }
+
+    private struct State {
+        /// The server of the last connection is tried first, so that a dead one before it costs one timeout.
+        var lastServer: [String] = []
+        var members: [Member] = []
+        /// `nil` while a check is in progress, and if no login has told the server.
+        var nextCheck: ContinuousClock.Instant?
+    }
+
+    /// Returns the start of a server that accepts writes, and no row otherwise.
+    private static let question = """
+        SELECT pg_catalog.concat(pg_catalog.date_part('epoch', pg_catalog.pg_postmaster_start_time())) \
+        WHERE NOT pg_catalog.current_setting('transaction_read_only')::pg_catalog.bool
+        """
     private static let readOnly = PostgresFailure("the server is a standby, or read-only", state: "25006")
 
     /// The timeout of a statement.
     let timeout: Duration
     private let endpoint: PostgresURL.Endpoint
-    /// The server of the last connection is tried first, so that a dead one before it costs one timeout.
-    private let lastServer = Mutex<[String]>([])
+    private let state = Mutex(State())
 
     init(_ endpoint: PostgresURL.Endpoint, timeout: Duration) { (self.endpoint, self.timeout) = (endpoint, timeout) }
 
@@ -50,17 +78,47 @@ final class PrimarySearch: Sendable {
         let usual = servers.count > 1 ? 2 : Int(self.timeout.millisecondsRoundedUp + 1999) / 1000
         let chosen = values["connect_timeout"].flatMap { Int32($0.filter { !$0.isWhitespace }) }.map(Int.init) ?? usual
         var plan = Plan(servers: servers, secondsPerHost: chosen > 0 ? max(2, chosen) : 0)
-        plan.pass(plan.index(of: self.lastServer.withLock { $0 }) ?? 0)
+        plan.pass(plan.index(of: self.state.withLock { $0.lastServer }) ?? 0)
         return plan
     }
 
-    func connection(by plan: Plan) throws(PostgresFailure) -> Libpq {
-        let connection = try self.search(by: plan)
-        self.lastServer.withLock { $0 = connection.server }
-        return connection
+    /// Logs in, and ends the sessions of other servers.
+    ///
+    /// - Parameters:
+    ///   - plan: The servers.
+    ///   - session: The session that will use the connection, if any.
+    /// - Returns: The connection.
+    /// - Throws: The failures of all servers.
+    func connection(by plan: Plan, for session: LibpqSession? = nil) throws(PostgresFailure) -> Libpq {
+        let login = try self.search(by: plan)
+        let server = login.connection.server
+        let leftBehind = self.state.withLock { state -> [LibpqSession] in
+            state.lastServer = server
+            guard let start = login.serverStart else { return [] }
+            state.nextCheck = .now + Limits.endpointCheckInterval
+            let members = state.members + [Member(session: session, serverStart: start)]
+            state.members = members.filter { $0.session != nil && $0.serverStart == start }
+            return members.filter { $0.serverStart != start }.compactMap(\.session)
+        }
+        for session in leftBehind { session.end(PostgresFailure("another server has taken over at this address")) }
+        return login.connection
     }
 
-    private func search(by plan: Plan) throws(PostgresFailure) -> Libpq {
+    /// Begins a login on another thread if the last one is old; its failure changes nothing.
+    func checkIfDue() {
+        let isDue = self.state.withLock { state in
+            guard let next = state.nextCheck, next <= .now else { return false }
+            state.nextCheck = nil
+            return true
+        }
+        guard isDue else { return }
+        DispatchQueue(label: "holdfast.postgres.check").async {
+            (try? self.connection(by: self.plan()))?.finish()
+            self.state.withLock { $0.nextCheck = .now + Limits.endpointCheckInterval }
+        }
+    }
+
+    private func search(by plan: Plan) throws(PostgresFailure) -> Login {
         let chosen = Libpq.parse(self.endpoint.url)?["target_session_attrs"]
         let kind = chosen.flatMap { ["read-write", "primary"].contains($0) ? nil : $0 }
         var plan = plan
@@ -72,10 +130,11 @@ final class PrimarySearch: Sendable {
             let server: [String]
             do throws(Libpq.LoginFailure) {
                 let connection = try self.connect(to: kind ?? "any", by: plan)
-                guard kind == nil, let failure = self.failureToWrite(on: connection, by: plan) else {
-                    return connection
+                guard kind == nil else { return Login(connection: connection, serverStart: nil) }
+                switch self.accept(connection, by: plan) {
+                case .success(let login): return login
+                case .failure(let failure): failures.append(failure)
                 }
-                failures.append(failure)
                 server = connection.server
             } catch {
                 failures.append(error.cause)
@@ -90,9 +149,9 @@ final class PrimarySearch: Sendable {
         guard failures.contains(where: { $0.state == Self.readOnly.state }) else { throw failure }
         // Only libpq can go through the addresses of one name.
         guard let connection = try? self.connect(to: "read-write", by: plan),
-            self.failureToWrite(on: connection, by: plan) == nil
+            case .success(let login) = self.accept(connection, by: plan)
         else { throw failure }
-        return connection
+        return login
     }
 
     /// Joins the failures of all hosts.
@@ -125,14 +184,12 @@ final class PrimarySearch: Sendable {
         }
     }
 
-    /// Returns `nil` if the server of a connection answers in time that it accepts writes.
-    private func failureToWrite(on connection: Libpq, by plan: Plan) -> PostgresFailure? {
+    /// Accepts the server of a connection if it answers in time that it accepts writes.
+    private func accept(_ connection: Libpq, by plan: Plan) -> Result<Login, PostgresFailure> {
         let limit = Duration.seconds(plan.secondsPerHost > 0 ? plan.secondsPerHost : 86_400)
-        do {
-            return try connection.answer(to: "SHOW transaction_read_only", within: limit) == ["off"]
-                ? nil : Self.readOnly
-        } catch {
-            return error
+        return Result { () throws(PostgresFailure) in
+            guard let start = try connection.answer(to: Self.question, within: limit).first else { throw Self.readOnly }
+            return Login(connection: connection, serverStart: start)
         }
     }
 }

@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Holdfast
+import HoldfastPostgres
+import HoldfastTestSupport
+import HoldfastTesting
+import PostgresTestSupport
+import Testing
+
+/// An address that comes to lead to another server, while the former one stays up.
+@Suite("A PostgreSQL endpoint that moves", .fault, .timeLimit(.minutes(5)))
+struct EndpointTests {
+    @Test(.row("P10"), arguments: [true, false])
+    func `a service follows its address to another primary, and not to a standby`(isPromoted: Bool) async throws {
+        let old = try await PostgresServer()
+        try await withLockService(store: PostgresLockStore(url: old.url())) { try await $0.withLock("orders") { _ in } }
+        let new = try await PostgresServer(following: old)
+        let endpoint = try FaultProxy(to: old.port, isFramed: false)
+        try await withLockService(store: PostgresLockStore(url: old.url(through: [endpoint.port]))) { locks in
+            try await locks.withLock("orders") { _ in }
+            if isPromoted { try await new.promote() }
+            endpoint.leadNewConnections(to: new.port)
+            let end = ContinuousClock.now + .seconds(12)
+            while .now < end {
+                try await locks.withLock("orders") { _ in }
+                try await Task.sleep(for: .milliseconds(100))
+            }
+            let held = try await locks.withLock("last") { _ in
+                try await (isPromoted ? new : old).execute("SELECT name FROM holdfast.lock_resources WHERE holders > 0")
+            }
+            #expect(held.contains("last"))
+        }
+    }
+}
