@@ -91,7 +91,6 @@ public final class CountDownLatch: Sendable {
     /// - Throws: ``LockError`` with code ``LockError/Code/timeout`` when the name is used for another lock, or with
     ///   another code when the store fails; or `CancellationError`.
     public func countDown(label: String? = nil) async throws {
-        try self.locks.engine.checkDetaching()
         if try await self.remaining() == 0 { return }
         let lease = try await self.locks.acquireForNewOwner(
             AcquireCall(
@@ -133,8 +132,12 @@ public final class CountDownLatch: Sendable {
     /// Takes one round trip. The number can be outdated by the time it is returned.
     ///
     /// - Returns: The number of missing count-downs; 0 when the latch is open.
-    /// - Throws: ``LockError`` when the store fails.
+    /// - Throws: ``LockError`` when the store fails, or with code ``LockError/Code/unsupported`` if it has no latches.
     public func remaining() async throws -> Int {
+        try self.locks.engine.checkDetaching()
+        guard self.locks.capabilities.modes.contains(.permit) else {
+            throw LockError(.unsupported, "the \(self.locks.capabilities.name) store has no latches")
+        }
         let counted = try await self.locks.holders(of: self.resource).count { $0.mode.isPermit && !$0.isAccepting }
         return max(0, self.count - counted)
     }

@@ -69,4 +69,12 @@ struct FeatureTableTests {
         let stated = Dictionary(uniqueKeysWithValues: rows.map { ($0[0], $0[column].hasPrefix("yes")) })
         for store in try Self.stores(inColumn: title) { #expect(stated == Self.features(of: store)) }
     }
+
+    @Test(arguments: ["Redlock", "ZooKeeper"])
+    func `nobody waits for a latch that cannot be counted down`(title: String) async throws {
+        let locks = try LockService(store: try #require(try Self.stores(inColumn: title).first))
+        let latch = try CountDownLatch("ready", count: 1, on: locks, retention: .seconds(30))
+        let error = await #expect(throws: LockError.self) { try await latch.wait(waitingAtMost: .zero) }
+        #expect(error?.code == .unsupported)
+    }
 }
