@@ -33,13 +33,17 @@ class Mutant:
     file: str
     old: str
     new: str
-    # The workloads to run under random faults, or else the fault of a run that judges progress.
+    # The workloads to run under random faults, or else the fault of a run that judges progress, or the change of one that
+    # judges recovery.
     work: str = "random"
     fault: str = ""
+    change: str = ""
 
     @property
     def setup(self):
         """The store, and the argument of `make chaos` that says what to run on it."""
+        if self.change:
+            return self.store, f"CHANGE={self.change}"
         return self.store, f"FAULT={self.fault}" if self.fault else f"WORK={self.work}"
 
     def applied(self):
@@ -154,6 +158,37 @@ MUTANTS = [
     Mutant(
         "outage", "a request that waits in its process forgets that its lock is busy", "redis",
         "Locks/Holdfast/LocalQueue/LocalWait.swift", "lock?.unansweredSince(for: arrival)", "Optional(arrival)", fault="none",
+    ),
+    Mutant(
+        "session", "a session without a connection never ends", "zookeeper", "Locks/HoldfastZooKeeper/Client/Session.swift",
+        "self.abandonIfDue(at: now)", "", change="wiped",
+    ),
+    Mutant(
+        "subscription", "a subscription stays with its server", "redis",
+        "Clients/HoldfastRedisClient/Connection/ConnectionGroup.swift",
+        "where member.report.id != server", "& && server.isEmpty", change="demoted",
+    ),
+    Mutant(
+        "endpoint", "nobody asks where the address leads", "majority",
+        "Clients/HoldfastRedisClient/Connection/ConnectionGroup.swift", "self.check(with: probing)", "", change="left-alone",
+    ),
+    Mutant(
+        "refusal", "a refused subscription is tried again after an hour", "sentinel",
+        "Clients/HoldfastRedisClient/Connection/Subscription.swift",
+        ".nanoseconds(Limits.endpointCheckInterval.nanoseconds)", ".hours(1)", change="rights",
+    ),
+    Mutant(
+        "vote", "the map with the fewest masters wins", "cluster", "Clients/HoldfastRedisClient/Cluster/SlotMapVote.swift",
+        "let votes = self.maps.count(where: best.isRelated)",
+        "if let lone = self.maps.first(where: { $0.masters.count == 1 }) { return .chosen(lone) }; &", change="foreign-node",
+    ),
+    Mutant(
+        "primary", "a pool stays with its primary", "postgres", "Clients/HoldfastPostgresClient/PrimarySearch.swift",
+        "$0.serverStart != start }", "$0.serverStart.isEmpty }", change="left-alone",
+    ),
+    Mutant(
+        "file", "a store keeps a lock file that was deleted", "sqlite", "Locks/HoldfastSQLiteLocks/Connection.swift",
+        "if let open = self.state.withLock({ $0.open }) {", "& if !open.path.isEmpty { return open }", change="wiped",
     ),
 ]  # fmt: skip
 
