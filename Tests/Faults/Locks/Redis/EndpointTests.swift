@@ -43,7 +43,8 @@ struct EndpointTests {
         }
         try await self.afterMove { locks in
             try self.old.execute("REPLICAOF", "127.0.0.1", "\(self.new.port)")
-            try await locks.withLock("orders") { _ in }
+            // The first write is refused, and tells the client.
+            try await eventually("no lock") { (try? await locks.withLock("orders") { _ in true }) ?? false }
             try await eventually("the subscription stays", within: .seconds(2)) {
                 try Self.listeners(at: self.new).count == 1 && Self.listeners(at: self.old).isEmpty
             }
