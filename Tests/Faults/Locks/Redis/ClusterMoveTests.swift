@@ -213,7 +213,7 @@ struct ClusterMoveTests {
     {
         let servers = try await RedisClusterServers()
         let name = try self.names(1)[0]
-        let (_, to) = try self.target(servers)
+        let (from, to) = try self.target(servers)
         let (a, b, c) = (try self.store(servers), try self.store(servers), try self.store(servers))
         let holder = Make.request(name, lease: .seconds(30))
         let reader = Make.request(name, mode: .shared, lease: .seconds(30), claimTimeout: .seconds(5))
@@ -229,6 +229,7 @@ struct ClusterMoveTests {
                 $0 == .check(reader.id, after: .zero) || $0 == .granted(reader.id)
             }
             #expect(told != nil, "nobody told it")
+            try Self.migrate(["hf:{\(name.name)}:h"], from: from, to: to)
             #expect(try await b.acquire(reader).token != nil)
             #expect(try await c.acquire(writer).token == nil, "a writer beside a reader")
             #expect(await toWriter.first(within: .milliseconds(100)) { $0 == .granted(writer.id) } == nil)
