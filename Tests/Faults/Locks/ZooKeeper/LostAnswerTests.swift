@@ -65,9 +65,12 @@ struct LostAnswerTests {
                     proxy.pass()
                     server.resume()
                 }
-                guard case .granted = try await reply else {
-                    Issue.record("round \(round): \(try await reply)")
-                    return
+                if try await reply.token == nil {
+                    // The node of a session that the client has given up stays until the server ends that session.
+                    try #require(loss == .silence || loss == .frozen, "round \(round): it waits for itself")
+                    try await eventually("round \(round): not granted") {
+                        try await Fixture.insist(store, request).token != nil
+                    }
                 }
                 try await eventually("round \(round): not one node") {
                     let status = try await observer.status(of: "create")
