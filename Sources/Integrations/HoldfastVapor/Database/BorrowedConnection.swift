@@ -6,15 +6,17 @@ import NIOCore
 import PostgresNIO
 import Synchronization
 
-/// A connection that some work has taken from Fluent's pool, on which each call ends.
+/// A connection that some work has taken from Fluent's pool, on which each query ends.
 ///
 /// PostgresNIO never completes a query that is sent on a closed connection. So this type sends none there, and fails
 /// all open calls when the connection has closed. It closes the connection itself if cancelled work or a rollback does
 /// not end in time. The server then rolls back, and the pool opens another connection.
+///
+/// The work itself is no call, and is always awaited: a lock around it has to last as long as it runs.
 final class BorrowedConnection: Sendable {
     /// What a call does.
     enum Purpose {
-        /// A query of the work, or the work as a whole.
+        /// A query of the work.
         case work
         /// A commit, after which a cancellation does not mean that nothing has happened.
         case commit
@@ -48,7 +50,7 @@ final class BorrowedConnection: Sendable {
         self.cancellation = cancellation
     }
 
-    /// Runs work with a connection, and ends when the work does or the connection has closed.
+    /// Runs work with a connection, and ends when the work does.
     static func lend<Value: Sendable>(
         _ connection: PostgresConnection,
         cancellation: QueryCancellation?,
@@ -59,7 +61,7 @@ final class BorrowedConnection: Sendable {
             initialDelay: Self.checkInterval,
             delay: Self.checkInterval
         ) { _ in borrowed.check() }
-        let result = borrowed.call(.work) { work(borrowed) }
+        let result = connection.eventLoop.flatSubmit { work(borrowed) }
         return result.map { _ in }.recover { _ in }.flatMap {
             checks.cancel()
             // TLS takes time to close, and the pool must not hand the connection out meanwhile.
@@ -111,7 +113,7 @@ final class BorrowedConnection: Sendable {
         self.close(because: isCommitting ? ConnectionClosed() : error)
     }
 
-    /// Fails the open calls, the innermost first so that the work can throw its own error, and closes the connection.
+    /// Fails the open calls, the newest first so that the work can throw its own error, and closes the connection.
     private func close(because error: any Error) {
         let (failure, calls) = self.state.withLock { state in
             let failure = state.failure ?? error

@@ -23,7 +23,8 @@ extension Database {
     ///
     /// It completes nothing, so a job, a leader or `once` can have any number of them: pass `run.lease` or `term.lease`.
     /// The work runs in a child of the caller's task, so it can take the lock again. If the task is cancelled, the next query
-    /// throws, and the transaction is rolled back. If the connection closes, the work is cancelled and the call throws.
+    /// throws, and the transaction is rolled back. If the connection closes, the work is cancelled, and the call throws
+    /// once the work has returned.
     ///
     /// - Throws: The error of the work or of the database; `LockError` with code `lost`, or with code `invalidArgument`
     ///   inside `transaction` or `withConnection`.

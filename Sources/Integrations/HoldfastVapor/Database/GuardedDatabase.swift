@@ -7,7 +7,7 @@ import NIOCore
 import PostgresNIO
 import SQLKit
 
-/// A PostgreSQL database of Fluent whose calls all pass through a ``BorrowedConnection``, so that each of them ends.
+/// A PostgreSQL database of Fluent whose queries all pass through a ``BorrowedConnection``, so that each of them ends.
 ///
 /// It has the conformances of the database that it wraps, because programs cast to them.
 struct GuardedDatabase: Sendable {
@@ -30,17 +30,25 @@ struct GuardedDatabase: Sendable {
         self.cancellation = cancellation
     }
 
-    /// Makes a call on the connection, or on one that is borrowed from the pool for it.
-    private func call<Value>(
-        _ purpose: BorrowedConnection.Purpose = .work,
-        _ send: @escaping (GuardedDatabase) -> EventLoopFuture<Value>
-    ) -> EventLoopFuture<Value> {
-        let send = Transfer(send)
+    /// Runs work with the connection, or with one that is borrowed from the pool, and ends only when the work does.
+    private func run<Value>(_ work: @escaping (GuardedDatabase) -> EventLoopFuture<Value>) -> EventLoopFuture<Value> {
+        let work = Transfer(work)
         let sendable: @Sendable (GuardedDatabase) -> EventLoopFuture<Transfer<Value>> = { database in
-            send.value(database).map { Transfer($0) }
+            work.value(database).map { Transfer($0) }
         }
-        guard let connection = self.connection else { return self.borrow(for: sendable).map { $0.value } }
-        return connection.call(purpose) { sendable(self) }.map { $0.value }
+        let result = self.connection == nil ? self.borrow(for: sendable) : self.eventLoop.flatSubmit { sendable(self) }
+        return result.map { $0.value }
+    }
+
+    /// Makes a call that fails when its connection closes, so it must run no closure of the user.
+    fileprivate func call(
+        _ purpose: BorrowedConnection.Purpose = .work,
+        _ send: @escaping (GuardedDatabase) -> EventLoopFuture<Void>
+    ) -> EventLoopFuture<Void> {
+        let send = Transfer(send)
+        return self.run { database in
+            database.connection?.call(purpose) { send.value(database) } ?? send.value(database)
+        }
     }
 
     /// Sends one query; the pool itself ends a single query whose connection closes.
@@ -88,14 +96,14 @@ extension GuardedDatabase: Database {
     func withConnection<Value>(_ closure: @escaping @Sendable (any Database) -> EventLoopFuture<Value>)
         -> EventLoopFuture<Value>
     {
-        self.call { closure($0) }
+        self.run { closure($0) }
     }
 
     func transaction<Value>(_ closure: @escaping @Sendable (any Database) -> EventLoopFuture<Value>)
         -> EventLoopFuture<Value>
     {
         guard !self.inTransaction else { return closure(self) }
-        return self.call { database in
+        return self.run { database in
             database.beginTransaction()
                 .flatMap { closure(database).map { Transfer($0) } }
                 .flatMap { result in database.commitTransaction().map { result } }
@@ -128,7 +136,7 @@ extension GuardedDatabase: SQLDatabase {
     func withSession<Value>(_ closure: @escaping @Sendable @concurrent (any SQLDatabase) async throws -> Value)
         async throws -> Value
     {
-        try await self.call { database in
+        try await self.run { database in
             database.eventLoop.makeFutureWithTask { Transfer(try await closure(database)) }
         }.get().value
     }
@@ -142,7 +150,7 @@ extension GuardedDatabase: PostgresDatabase {
     func withConnection<Value>(_ closure: @escaping (PostgresConnection) -> EventLoopFuture<Value>)
         -> EventLoopFuture<Value>
     {
-        self.call { $0.postgres.withConnection(closure) }
+        self.run { $0.postgres.withConnection(closure) }
     }
 }
 
@@ -152,6 +160,11 @@ extension Database {
     /// A database of another driver than PostgreSQL's is returned as it is.
     func guarded(by cancellation: QueryCancellation?) -> any Database {
         GuardedDatabase(self, cancellation: cancellation) ?? self
+    }
+
+    /// Waits inside a transaction for an event, as for a query: the wait fails when the connection closes.
+    func whileConnected(waitFor event: @escaping () -> EventLoopFuture<Void>) -> EventLoopFuture<Void> {
+        (self as? GuardedDatabase)?.call { _ in event() } ?? event()
     }
 }
 #endif

@@ -53,8 +53,10 @@ struct TransactionOperation: Sendable {
         self.begun = database.eventLoop.makePromise()
         self.worked = database.eventLoop.makePromise()
         self.ended = database.guarded(by: self.cancellation).transaction { [begun, worked] connection in
-            begun.succeed(connection)
-            return worked.futureResult
+            connection.whileConnected {
+                begun.succeed(connection)
+                return worked.futureResult
+            }
         }
         self.ended.cascadeFailure(to: self.begun)
     }
@@ -92,7 +94,7 @@ struct TransactionOperation: Sendable {
         return connection
     }
 
-    /// Runs work, and cancels it when the connection closes.
+    /// Runs work to its end, and cancels it when the connection closes.
     private func whileConnected(_ work: @escaping @Sendable () async throws -> Void) async throws {
         let (closing, continuation) = AsyncStream<Never>.makeStream()
         self.ended.whenComplete { _ in continuation.finish() }

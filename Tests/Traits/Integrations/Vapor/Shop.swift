@@ -45,17 +45,40 @@ struct Shop: Sendable {
 
     func hasLogged(_ text: String) -> Bool { self.log.values.contains { $0.contains(text) } }
 
+    /// Ends the sessions that meet a condition, of which there must be one.
+    func endSessions(where condition: String) async throws {
+        let statement = "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE \(condition)"
+        #expect(try await self.server.execute(statement).count == 1)
+    }
+
+    func endTransactions() async throws { try await self.endSessions(where: "state = 'idle in transaction'") }
+
+    func locksHeld(in app: Application) async throws -> Int {
+        var count = 0
+        for try await status in app.holdfast.locks.survey("*") { count += status.holders.count }
+        return count
+    }
+
     /// Runs a test with an application that has one event loop, and so one connection of Fluent.
-    func withApp(store: String? = nil, arguments: [String] = [], _ test: (Application) async throws -> Void)
-        async throws
-    {
+    ///
+    /// - Parameters:
+    ///   - store: The URL of Holdfast's store, if that is not the server.
+    ///   - arguments: The command line.
+    ///   - hasDatabase: Whether Fluent's database is registered before `useHoldfast`.
+    ///   - test: The test.
+    func withApp(
+        store: String? = nil,
+        arguments: [String] = [],
+        hasDatabase: Bool = true,
+        _ test: (Application) async throws -> Void
+    ) async throws {
         let app = try await Application.make(
             Environment(name: "development", arguments: ["shop"] + arguments),
             .shared(MultiThreadedEventLoopGroup.singleton.next())
         )
         app.logger = Logger(label: "shop") { _ in Log(lines: self.log) }
         do {
-            try app.databases.use(.postgres(url: self.server.url()), as: .psql)
+            if hasDatabase { try app.databases.use(.postgres(url: self.server.url()), as: .psql) }
             try await app.useHoldfast(url: store ?? self.url)
             try await test(app)
         } catch {

@@ -11,7 +11,13 @@ import VaporTesting
 @Suite("A transaction ends when its connection closes or its task is cancelled", .timeLimit(.minutes(5)))
 struct TransactionEndTests {
     enum Kind: CaseIterable { case fenced, once, request, dedicated, loader, plain, migration }
-    enum Moment: CaseIterable { case query, beforeQuery, pause, commit, rollback }
+    enum Moment: CaseIterable { case query, beforeQuery, commit, rollback }
+    enum Borrower: CaseIterable { case fluent, sql, postgres, dedicated }
+
+    /// Four checks of a borrowed connection.
+    private static let timeToNotice = Duration.seconds(1)
+    /// A query by which a test finds its session.
+    private static let mark = "SELECT 42"
 
     private let shop: Shop
 
@@ -62,6 +68,33 @@ struct TransactionEndTests {
         }
     }
 
+    /// Borrows a connection without a transaction, sends ``mark``, and then runs work.
+    private func borrow(by borrower: Borrower, in app: Application, work: @escaping @Sendable () async -> Void)
+        async throws
+    {
+        let mark = SQLQueryString(Self.mark)
+        let markAndWork: @Sendable (any Database) async throws -> Void = { db in
+            try await db.run(sql: Self.mark)
+            await work()
+        }
+        switch borrower {
+        case .fluent: try await app.db.withConnection(markAndWork)
+        case .dedicated: try await app.withDedicatedDB { try await $0.withConnection(markAndWork) }
+        case .sql:
+            try await #require(app.db as? any SQLDatabase).withSession { session in
+                try await session.raw(mark).run()
+                await work()
+            }
+        case .postgres:
+            try await #require(app.db as? any PostgresDatabase).withConnection { connection in
+                connection.eventLoop.makeFutureWithTask {
+                    try await connection.sql().raw(mark).run()
+                    await work()
+                }
+            }.get()
+        }
+    }
+
     /// Starts work, and returns its error after something has happened to it; a hang fails the test.
     private func error(
         of work: @escaping @Sendable () async throws -> Void,
@@ -101,7 +134,6 @@ struct TransactionEndTests {
                     switch moment {
                     case .query: try await db.run(sql: "SELECT pg_sleep(600)")
                     case .commit: try await db.run(sql: "INSERT INTO slow_commit VALUES (1)")
-                    case .pause: try await Task.sleep(for: .seconds(600))
                     case .beforeQuery, .rollback:
                         try await eventually { !isGone.values.isEmpty }
                         if moment == .rollback { throw Abort(.badGateway) }
@@ -118,6 +150,60 @@ struct TransactionEndTests {
             try await self.transact(kind, in: app) { try await $0.pay() }
         }
         #expect(try await self.shop.payments == 1)
+    }
+
+    @Test(arguments: [Kind.fenced, .once, .request])
+    func `a closed connection cancels the pause of fenced work`(kind: Kind) async throws {
+        try await self.shop.withApp { app in
+            let isPausing = Collector<Bool>()
+            let error = try await self.error {
+                try await self.transact(kind, in: app) { db in
+                    try await db.pay()
+                    isPausing.append(true)
+                    try await Task.sleep(for: .seconds(600))
+                }
+            } after: { _ in
+                try await eventually { !isPausing.values.isEmpty }
+                try await self.shop.endTransactions()
+            }
+            #expect((error as? any DatabaseError)?.isConnectionClosed == true)
+            try await self.transact(kind, in: app) { try await $0.pay() }
+        }
+        #expect(try await self.shop.payments == 1)
+    }
+
+    @Test(arguments: Kind.allCases, [false, true])
+    func `a transaction and its lock last until a closure that ignores their end returns`(kind: Kind, isCancelled: Bool)
+        async throws
+    {
+        try await self.shop.withApp { app in
+            let error = try await ClosureContract.check(cancelling: isCancelled) { closure in
+                try await self.transact(kind, in: app) { db in
+                    try await db.pay()
+                    await closure.sleep()
+                }
+            } end: {
+                if !isCancelled { try await self.shop.endTransactions() }
+                try await Task.sleep(for: Self.timeToNotice)
+                #expect(try await self.shop.locksHeld(in: app) == 1)
+            }
+            #expect(isCancelled || error != nil)
+        }
+    }
+
+    @Test(arguments: Borrower.allCases)
+    func `a closure whose queries are done succeeds although its connection has closed`(borrower: Borrower) async throws
+    {
+        try await self.shop.withApp { app in
+            let error = try await ClosureContract.check { closure in
+                try await self.borrow(by: borrower, in: app) { await closure.sleep() }
+            } end: {
+                try await self.shop.endSessions(where: "query = '\(Self.mark)'")
+                try await Task.sleep(for: Self.timeToNotice)
+            }
+            #expect(error == nil)
+            try await app.db.pay()
+        }
     }
 
     @Test(arguments: [(Kind.fenced, false), (.fenced, true), (.once, false), (.once, true), (.dedicated, false)])
