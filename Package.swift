@@ -270,7 +270,7 @@ support("ZooKeeperTestSupport", in: "ZooKeeper", uses: ["HoldfastTestSupport", "
 support("WebTestSupport", in: "Web", uses: ["HoldfastTestSupport", "HoldfastHummingbird"] + web)
 let keyClient =
     use("AsyncHTTPClient", from: "async-http-client", if: "HTTPClient", "Vapor")
-    + use("NIOCore", "NIOHTTP1", from: "swift-nio", if: "HTTPClient", "Vapor")
+    + use("NIOCore", "NIOHTTP1", "NIOPosix", from: "swift-nio", if: "HTTPClient", "Vapor")
 support("KeyTestSupport", in: "Keys", uses: ["CZlib"] + keyClient)
 
 tests("Base/Core", .unit)

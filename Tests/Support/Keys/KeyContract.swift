@@ -5,6 +5,7 @@ import AsyncHTTPClient
 import CZlib
 package import NIOCore
 import NIOHTTP1
+import NIOPosix
 import Testing
 
 /// Checks that the routes of a running server behave the same with an `Idempotency-Key` and without.
@@ -14,6 +15,8 @@ import Testing
 /// - `default`, `small` and `large` collect the body within 16 KiB, 1 KiB and 10 MiB, and `stream` reads it in chunks. They
 ///   answer 201 with the header `Location` and ``summary(of:)``.
 /// - `declined` throws the framework's error with status 402 and the message `declined`.
+///
+/// The closure that names the client throws the error with status 401 for a request with the header `Stranger`.
 ///
 /// An outer middleware turns each error into a response with its status, whose body is `own` and its message.
 package struct KeyContract: Sendable {
@@ -80,6 +83,24 @@ package struct KeyContract: Sendable {
             key: "huge"
         )
         #expect(huge.status == 413 && huge.body.contains("Idempotency-Key"))
+    }
+
+    /// A caller whom the application does not know is refused before the end of its upload.
+    package func refuseStranger() async throws {
+        let channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+            .connect(host: "localhost", port: self.port) { channel in
+                channel.eventLoop.makeCompletedFuture {
+                    try NIOAsyncChannel<ByteBuffer, ByteBuffer>(wrappingChannelSynchronously: channel)
+                }
+            }
+        try await channel.executeThenClose { replies, upload in
+            let head = "POST /large HTTP/1.1\r\nHost: shop\r\nStranger: yes\r\nIdempotency-Key: a\r\n"
+            try await upload.write(ByteBuffer(string: head + "Content-Length: 1000000\r\n\r\nthe beginning"))
+            let limit = channel.channel.eventLoop.scheduleTask(in: .seconds(60)) { channel.channel.close(promise: nil) }
+            defer { limit.cancel() }
+            let reply = try await replies.first { _ in true }.map { String(buffer: $0) }
+            #expect(reply?.hasPrefix("HTTP/1.1 401") == true, "the server waits for the body of a stranger")
+        }
     }
 
     private func request(to route: String, key: String?) -> HTTPClientRequest {

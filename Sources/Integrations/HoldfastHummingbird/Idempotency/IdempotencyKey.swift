@@ -34,8 +34,8 @@ import NIOCore
 /// cache's `set`, removal or invalidation does not throw in the handler, and a driver's `set` or `remove` waits for up
 /// to 10 s.
 ///
-/// The whole body is read before the lock, up to ``IdempotencyOptions/maximumBody``. An error with a final status is
-/// stored, and thrown again for each repeat.
+/// The client is named first. Then the whole body is read before the lock, up to ``IdempotencyOptions/maximumBody``. An
+/// error with a final status is stored, and thrown again for each repeat.
 ///
 /// Source: draft-ietf-httpapi-idempotency-key-header.
 public struct IdempotencyKey<Context: RequestContext>: RouterMiddleware {
@@ -57,6 +57,7 @@ public struct IdempotencyKey<Context: RequestContext>: RouterMiddleware {
     ///   - client: Returns the ID of the client, for example of a user or an account. A client never gets the response
     ///     to a request of another client. Return the same text for all requests only if everyone who knows a key may
     ///     see its response. Do not return a token: a request that is repeated with a renewed one is handled again.
+    ///     It is called before the body is read, and refuses a stranger by throwing.
     public init(
         _ store: any PersistDriver,
         locks: LockService,
@@ -130,6 +131,8 @@ private struct Exchange<Context: RequestContext>: WebExchange {
     var keys: [String] { self.request.idempotencyKeys }
     var contentLength: Int? { self.request.headers[.contentLength].flatMap { Int($0) } }
     var bodyLimit: Int { self.context.maxUploadSize }
+    var keepsRouteLimit: Bool { true }
+    var isEncoded: Bool { self.request.headers[values: .contentEncoding].contains { $0.lowercased() != "identity" } }
     var logger: Logger { self.context.logger }
 
     mutating func collectBody(upTo limit: Int) async throws -> ByteBuffer? {

@@ -9,7 +9,7 @@ import Vapor
 ///
 /// A route of Vapor 4 does not tell its limit for bodies, and applies it only to a body that is still a stream. Vapor has
 /// no public way back to the stream, so this type finds it by reflection. If a later Vapor names it differently, the body
-/// stays collected, and only `IdempotencyOptions.maximumBody` limits it. `make vapor` fails then.
+/// stays collected, and the application's default limit takes the place of the route's. `make vapor` fails then.
 struct BodyStream: Sendable {
     private let request: Request
     private let writer: any BodyStreamWriter
@@ -18,8 +18,7 @@ struct BodyStream: Sendable {
 
     /// Finds the stream before the body is collected; `nil` if the body has arrived in one piece.
     init?(of request: Request) {
-        guard request.body.data == nil,
-            let storage = (Mirror(reflecting: request).descendant("bodyStorage") as? any LockedValue)?.snapshot(),
+        guard request.body.data == nil, let storage = Self.storage(of: request)?.snapshot(),
             let writer = Mirror(reflecting: storage.value).descendant("stream") as? any BodyStreamWriter
         else { return nil }
         self.request = request
@@ -27,14 +26,31 @@ struct BodyStream: Sendable {
         self.restore = storage.restore
     }
 
+    private static func storage(of request: Request) -> (any LockedValue)? {
+        Mirror(reflecting: request).descendant("bodyStorage") as? any LockedValue
+    }
+
+    /// Warns if the requests of this Vapor lack the field with the stream.
+    static func warnIfUnsupported(by app: Application) {
+        guard Self.storage(of: Request(application: app, on: app.eventLoopGroup.any())) == nil else { return }
+        app.logger.warning(
+            """
+            with this version of Vapor, a request with an Idempotency-Key is limited by routes.defaultMaxBodySize \
+            and not by its route; set IdempotencyOptions.maximumBody for routes that need another limit
+            """
+        )
+    }
+
     /// Calls a handler while the collected body is a stream again.
+    ///
+    /// Only the stream refers to the collected body then, so it is freed when the route has read its own copy.
     func rewound(for handler: () async throws -> Response) async throws -> Response {
-        guard let body = self.request.body.data else { return try await handler() }
         let eventLoop = self.request.eventLoop
         let isRead = eventLoop.makePromise(of: Void.self)
         // The handler need not read the body.
         defer { isRead.succeed(()) }
         try await eventLoop.submit {
+            guard let body = self.request.body.data else { return }
             self.restore()
             // Only an end makes the stream forget its last reader.
             self.request.body.drain { _ in eventLoop.makeSucceededVoidFuture() }

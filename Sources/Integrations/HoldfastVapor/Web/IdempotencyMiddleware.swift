@@ -19,7 +19,8 @@ public import Vapor
 /// The responses are those of Hummingbird's `IdempotencyKey`. Without `transaction(completing:)`, a response is stored
 /// after the handler, and a crash in between lets a repeat run it again.
 ///
-/// The whole body is read before the lock, up to `IdempotencyOptions.maximumBody`; the limit of the route applies then.
+/// The client is named first. Then the whole body is read before the lock, up to `IdempotencyOptions.maximumBody`; the
+/// limit of the route applies afterwards.
 ///
 /// Of an `AbortError` with a final status, such as 404, the status, the reason and the headers are stored, and a repeat
 /// throws them as an `Abort`. If your error middleware needs more than those, add it after this one.
@@ -35,7 +36,8 @@ public struct IdempotencyMiddleware: AsyncMiddleware {
     ///   - name: Separates its keys from those of other middlewares; the same in all replicas.
     ///   - options: The requests to handle and the responses to store.
     ///   - client: Returns the ID of the user or the account, so that nobody gets another one's response. Do not return a
-    ///     token: a request that is repeated with a renewed one is handled again.
+    ///     token: a request that is repeated with a renewed one is handled again. It is called before the body is
+    ///     read, and refuses a stranger by throwing.
     /// - Throws: `CacheError` with code `invalidArgument` if the name is invalid, or the service has no suitable tier.
     public init(
         _ holdfast: HoldfastService,
@@ -111,6 +113,8 @@ private struct Exchange: WebExchange {
     var keys: [String] { self.request.idempotencyKeys }
     var contentLength: Int? { self.request.headers["Content-Length"].first.flatMap { Int($0) } }
     var bodyLimit: Int { self.request.application.routes.defaultMaxBodySize.value }
+    var keepsRouteLimit: Bool { self.request.body.data != nil || BodyStream(of: self.request) != nil }
+    var isEncoded: Bool { self.request.headers["Content-Encoding"].contains { $0.lowercased() != "identity" } }
     var logger: Logger { self.request.logger }
 
     mutating func collectBody(upTo limit: Int) async throws -> ByteBuffer? {

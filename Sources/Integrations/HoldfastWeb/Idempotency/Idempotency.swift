@@ -38,10 +38,11 @@ package struct Idempotency: Sendable {
             }
             return try await exchange.handle(with: nil)
         }
+        // Before the body, so that a stranger takes no memory.
+        let client = try exchange.client()
         var exchange = exchange
         // Before the lock, so that an upload that stalls holds no key.
         let fingerprint = try await RequestFingerprint(of: &exchange, options: self.options)
-        let client = try exchange.client()
         // The length of the client's ID makes the names of the clients `a/b` and `a` differ.
         let plainName = "\(client.utf8.count):\(client)/\(key)"
         let hasPlainName = !(self.store is ValueStore) || plainName.utf8.count <= CacheLimits.maximumKey

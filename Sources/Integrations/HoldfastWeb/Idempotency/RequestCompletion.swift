@@ -132,7 +132,9 @@ package final class RequestCompletion: Sendable {
     func response<Response: WebResponse>(after ending: Result<Response, any Error>) async throws -> Response {
         guard let kept = try await self.record.asking({ try await self.reservation?.readRow(as: KeptResponse.self) })
         else {
-            _ = try ending.get()
+            // A handler that has caught the failure of its commit can say so itself.
+            let returned = try ending.get()
+            guard returned.head.status.code < 400 else { return returned }
             self.record.logger.error("a handler has returned, but its transaction has not committed")
             throw Rejection(.internalServerError, message: "the transaction of the request has not committed")
         }

@@ -26,14 +26,20 @@ struct RequestFingerprint: Sendable {
 
     /// Reads the whole body of a request into memory, and hashes it.
     ///
-    /// - Throws: ``Rejection`` with status 413, or the error of the upload or of the application's fingerprint.
+    /// - Throws: ``Rejection`` with status 413 or 400, or the error of the upload or of the application's fingerprint.
     init(of exchange: inout some WebExchange, options: IdempotencyOptions) async throws {
-        let limit = options.maximumBody ?? max(Self.defaultMaximumBody, exchange.bodyLimit)
+        let limit =
+            options.maximumBody ?? max(exchange.keepsRouteLimit ? Self.defaultMaximumBody : 0, exchange.bodyLimit)
         guard let body = try await exchange.collectBody(upTo: limit) else {
             throw Rejection(.contentTooLarge, message: "a request with an Idempotency-Key can have \(limit) bytes")
         }
+        // Over HTTP/2, Vapor ends the body of a closed connection as if it were whole.
+        if let length = exchange.contentLength, body.readableBytes < length, !exchange.isEncoded {
+            throw Rejection(.badRequest, message: "the body is shorter than its Content-Length")
+        }
+        let hash = body.withUnsafeReadableBytes { FNV1a.hash($0) }
         let line = "\(exchange.method) \(exchange.target)"
-        var forms = ["\(line) \(body.readableBytes) \(Hex.text(of: FNV1a.hash(Array(buffer: body))))"]
+        var forms = ["\(line) \(body.readableBytes) \(Hex.text(of: hash))"]
         if let own = try await exchange.ownFingerprint() {
             forms.insert("\(line) own \(Credentials.digest(of: [own]))", at: 0)
         }

@@ -19,6 +19,10 @@ package protocol WebExchange: Sendable {
     var contentLength: Int? { get }
     /// The size up to which the framework reads bodies into memory, unless a route has a limit of its own.
     var bodyLimit: Int { get }
+    /// Whether a route can still apply its own limit after ``collectBody(upTo:)``.
+    var keepsRouteLimit: Bool { get }
+    /// Whether it has a `Content-Encoding`, so that the server may have changed the length of the body.
+    var isEncoded: Bool { get }
     /// Its logger.
     var logger: Logger { get }
 

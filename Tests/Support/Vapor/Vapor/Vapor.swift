@@ -109,6 +109,7 @@ public final class Request: Sendable {
         public func drain(_ handler: @escaping @Sendable (BodyStreamResult) -> EventLoopFuture<Void>) {}
     }
 
+    public init(application: Application, on eventLoop: any EventLoop) {}
     public var storage: Storage {
         get { unimplemented() }
         set {}

@@ -20,7 +20,11 @@ struct KeyContractTests {
                     )
                 }
             )
-            let keyed = try app.grouped(IdempotencyMiddleware(app.holdfast) { _ in "ada" })
+            let middleware = try IdempotencyMiddleware(app.holdfast) { request in
+                guard !request.headers.contains(name: "Stranger") else { throw Abort(.unauthorized) }
+                return "ada"
+            }
+            let keyed = app.grouped(middleware)
             keyed.post("default") { Self.created($0.body.data) }
             keyed.on(.POST, "small", body: .collect(maxSize: "1kb")) { Self.created($0.body.data) }
             keyed.on(.POST, "large", body: .collect(maxSize: "10mb")) { request async in Self.created(request.body.data)
@@ -53,5 +57,9 @@ struct KeyContractTests {
 
     @Test func `an upload that stalls holds no key`() async throws {
         try await self.withServer { try await $0.stallAndExceed() }
+    }
+
+    @Test func `a stranger is refused before the body is read`() async throws {
+        try await self.withServer { try await $0.refuseStranger() }
     }
 }

@@ -29,7 +29,15 @@ struct KeyContractTests {
         try await withHoldfast(url: "memory:") { service in
             let router = Router()
             router.add(middleware: OwnErrors())
-            try router.add(middleware: IdempotencyKey(service.persistDriver(), locks: service.locks) { _, _ in "ada" })
+            let keys = try IdempotencyKey<BasicRequestContext>(service.persistDriver(), locks: service.locks) {
+                request,
+                _ in
+                guard !request.headers.contains(where: { $0.name.canonicalName == "stranger" }) else {
+                    throw HTTPError(.unauthorized)
+                }
+                return "ada"
+            }
+            router.add(middleware: keys)
             for (route, limit) in ["default": 16 << 10, "small": 1 << 10, "large": 10 << 20, "stream": .max] {
                 router.post(RouterPath(route)) { request, _ in
                     let summary = KeyContract.summary(of: try await request.body.collect(upTo: limit))
@@ -51,6 +59,10 @@ struct KeyContractTests {
 
     @Test func `an upload that stalls holds no key`() async throws {
         try await self.withServer { try await $0.stallAndExceed() }
+    }
+
+    @Test func `a stranger is refused before the body is read`() async throws {
+        try await self.withServer { try await $0.refuseStranger() }
     }
 }
 #endif
