@@ -53,6 +53,7 @@ extension Application {
 
     /// Starts a service, and stops it after the requests in flight and before the databases.
     ///
+    /// Call it after `databases.use` and before the first query, so that no transaction hangs when its connection closes.
     /// Migrations then run under the lock `migrations`. Jobs that are added afterwards begin when the application has
     /// booted for the command `serve` or `queues`, and otherwise with `startHoldfastJobs()`.
     ///
@@ -110,6 +111,10 @@ private struct HoldfastLifecycle: LifecycleHandler {
     }
 
     func didBoot(_ app: Application) {
+        if !app.runsOperatorCommand {
+            app.warnOfUnguardedDatabases()
+            BodyStream.warnIfUnsupported(by: app)
+        }
         if app.runsJobs { return app.startHoldfastJobs() }
         guard app.holdfast.holdsJobs, let command = app.ownCommand else { return }
         app.logger.info("Holdfast runs no jobs in the command \(command), unless that calls startHoldfastJobs()")

@@ -4,6 +4,7 @@ import Fluent
 import Vapor
 
 // Fluent's property wrappers are mutable, so its models cannot be checked for `Sendable`.
+// This file does not import HoldfastVapor, whose type `Timestamp` would hide Fluent's `@Timestamp`.
 
 final class Product: Model, @unchecked Sendable {
     static let schema = "products"
@@ -20,7 +21,7 @@ final class Payment: Model, @unchecked Sendable {
     @Field(key: "account") var account: String
     @Parent(key: "product_id") var product: Product
     @Field(key: "cents") var cents: Int
-    @Field(key: "paid_at") var paidAt: Date
+    @Timestamp(key: "paid_at", on: .create) var paidAt: Date?
     @OptionalParent(key: "invoice_id") var invoice: Invoice?
 }
 

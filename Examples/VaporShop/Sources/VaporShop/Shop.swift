@@ -12,7 +12,6 @@ func pay(for product: ProductDTO, by account: String, on database: any Database)
     payment.account = account
     payment.$product.id = product.id
     payment.cents = product.cents
-    payment.paidAt = .now
     try await payment.create(on: database)
     return Receipt(payment: try payment.requireID(), cents: payment.cents)
 }

@@ -9,9 +9,9 @@ import Vapor
 
 func configure(_ app: Application, databaseURL url: String) async throws {
     let metrics = PrometheusMetrics()
+    try app.databases.use(postgres(at: url), as: .psql)
     app.useHoldfastCommands()
     try await app.useHoldfast(url: url, metrics: metrics)
-    try app.databases.use(postgres(at: url), as: .psql)
     app.migrations.add(CreateShop())
 
     app.get("metrics") { metrics.response(to: $0) }
@@ -43,7 +43,7 @@ func configure(_ app: Application, databaseURL url: String) async throws {
         }
 
     // One replica writes the invoices of a night, and they commit exactly once.
-    try app.holdfast.schedule("invoices", every: .cron("0 3 * * *")) { run in
+    try app.holdfast.schedule("invoices", every: .cron("0 3 * * *"), options: ScheduleOptions(retries: 5)) { run in
         try await app.withDedicatedDB { connection in
             try await connection.transaction(completing: run) { db in try await writeInvoices(until: run.time, on: db) }
         }

@@ -8,8 +8,8 @@ public import Vapor
 extension Application {
     /// The default database with a second pool, for the loaders of caches.
     ///
-    /// So a request can read a cache inside its transaction. The pool is as large as that of `db`. A transaction on it
-    /// throws when its connection closes.
+    /// So a request can read a cache inside its transaction. The pool is as large as that of `db`, so a slow load
+    /// delays other loads unless you raise `maxConnectionsPerEventLoop`.
     public var loaderDB: any Database { self.loaderDB(nil) }
 
     /// Returns a database with a second pool, for the loaders of caches.
@@ -19,16 +19,17 @@ extension Application {
     public func loaderDB(_ id: DatabaseID?) -> any Database {
         let copy = DatabaseID(string: "\(id?.string ?? "default")-loaders")
         if self.databases.configuration(for: copy) == nil {
+            self.guardDatabases()
             guard let configuration = self.databases.configuration(for: id) else { return self.db(id) }
             self.databases.use(configuration, as: copy, isDefault: false)
         }
-        return self.db(copy).guarded(by: nil)
+        return self.db(copy)
     }
 
     /// Runs the work of a job or a leader with a connection of its own, which is closed afterwards.
     ///
-    /// However long the work takes, no request, loader or other job waits for it. A transaction on it throws when the connection
-    /// closes. If the task is cancelled, the next query throws; only a fenced transaction also ends a query in progress.
+    /// However long the work takes, no request, loader or other job waits for it. Its queries throw when the connection closes.
+    /// If the task is cancelled, the next query throws; only a fenced transaction also ends a query in progress.
     ///
     /// - Parameters:
     ///   - id: The database, or `nil` for the default one.

@@ -2,6 +2,7 @@
 
 #if Vapor
 import Fluent
+import PostgresNIO
 import Vapor
 
 /// The configuration of a database whose driver returns a ``GuardedDatabase``.
@@ -39,6 +40,23 @@ extension Application {
         for id in self.databases.ids() {
             guard let base = self.databases.configuration(for: id), !(base is GuardedConfiguration) else { continue }
             self.databases.use(GuardedConfiguration(base: base), as: id, isDefault: false)
+        }
+    }
+
+    /// Warns of each database of PostgreSQL that was used before Holdfast could guard it.
+    ///
+    /// Fluent shows a driver only by its databases, so this creates the missing pools. They open no connection yet.
+    func warnOfUnguardedDatabases() {
+        self.guardDatabases()
+        for id in self.databases.ids() {
+            let database = self.db(id)
+            guard database is any PostgresDatabase, !(database is GuardedDatabase) else { continue }
+            self.logger.warning(
+                """
+                the database \(id.string) was used before Holdfast could guard it, so its transactions can hang \
+                when a connection closes; call databases.use, then useHoldfast, and only then use the database
+                """
+            )
         }
     }
 }

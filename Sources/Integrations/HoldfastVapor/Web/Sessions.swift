@@ -13,7 +13,7 @@ extension Application.Sessions.Provider {
     ///
     /// Each request reads the store, so a logout counts for all replicas at once, and a request in flight does not undo it.
     /// A request writes only the keys of its session that it has changed. One that changes none prolongs the session, at
-    /// most once a minute. While the store is down, requests with a session get 503.
+    /// most once a minute. One that gets a new ID, by `session.id = nil`, ends its former session. While the store is down, requests with a session get 503.
     ///
     /// - Parameter lifetime: How long a session lasts without a request.
     /// - Returns: The provider, for `app.sessions.use`.
@@ -53,6 +53,8 @@ private struct HoldfastSessions: AsyncSessionDriver {
     func createSession(_ data: SessionData, for request: Request) async throws -> SessionID {
         let id = Hex.text(of: (0..<Self.idBytes).map { _ in UInt8.random(in: .min ... .max) })
         try await self.store.get().replace(id, by: data.snapshot)
+        // A login takes a new ID, and the former one must not stay valid beside it.
+        if let former = request.storage[Original.self] { try await self.store.get().remove(former.id) }
         return SessionID(string: id)
     }
 

@@ -60,9 +60,12 @@ struct ReplicaTests {
             "UPDATE payments SET paid_at = paid_at - interval '1 hour'; ALTER TABLE invoices ADD CONSTRAINT small CHECK (cents < 9)"
         )
         try await eventually { try await self.shop.holdfast("jobs").output.contains("0 3 * * *") }
-        let failed = try await self.shop.holdfast("jobs", "--run", "invoices", "--wait")
-        #expect(failed.code == 1 && failed.output.contains("SQLSTATE 23514"), "\(failed)")
-        #expect(try await self.shop.holdfast("doctor").output.contains("The job 'invoices' has failed"))
+        async let waiting = self.shop.holdfast("jobs", "--run", "invoices", "--wait")
+        try await eventually { try await self.shop.holdfast("jobs").output.contains("SQLSTATE 23514") }
+        // The job has retries, which the operator need not wait for.
+        #expect(try await self.shop.holdfast("jobs", "--cancel", "invoices").code == 0)
+        #expect(try await waiting.code == 1)
+        #expect(try await self.shop.holdfast("doctor").output.contains("The job 'invoices'"))
         try await self.shop.server.execute("ALTER TABLE invoices DROP CONSTRAINT small")
         #expect(try await self.shop.holdfast("jobs", "--retry", "invoices", "--wait").code == 0)
         #expect(try await self.shop.server.execute("SELECT cents FROM invoices") == ["900"])

@@ -33,6 +33,10 @@ struct SessionTests {
                 request.auth.login(Member(sessionID: "ada"))
                 return ""
             }
+            web.post("renew") { request in
+                request.session.id = nil
+                return ""
+            }
             web.post("logout") { request in
                 request.auth.logout(Member.self)
                 request.session.unauthenticate(Member.self)
@@ -86,6 +90,17 @@ struct SessionTests {
                 self.steps.append("go on")
             }
             #expect(try await self.shop.payments == 1)
+        }
+    }
+
+    @Test func `a new ID keeps the data, and ends the former session and no other`() async throws {
+        try await self.withSession { app, former in
+            var (other, renewed) = (HTTPHeaders(), HTTPHeaders())
+            other.cookie = try await app.testing().sendRequest(.POST, "login").headers.setCookie
+            renewed.cookie = try await app.testing().sendRequest(.POST, "renew", headers: former).headers.setCookie
+            for (cookie, expected) in [(former, "nobody -"), (renewed, "ada -"), (other, "ada -")] {
+                #expect(try await app.testing().sendRequest(.POST, "me", headers: cookie).body.string == expected)
+            }
         }
     }
 
