@@ -110,9 +110,7 @@ VAPOR := --scratch-path .build-vapor --traits Vapor --disable-xctest $(UNCHECKED
 
 vapor: ## Test HoldfastVapor and its example with Vapor and Fluent, which nothing else fetches (30 minutes the first time)
 	@.ci/bootstrap $(LIBRARIES) openssl redis-server postgresql
-	@HOLDFAST_TESTS=vapor $(COMPILE) $(SWIFT) test $(VAPOR) --filter HoldfastVaporTests --experimental-maximum-parallelization-width 2
-	@HOLDFAST_TESTS=vapor pg_virtualenv -t sh -c 'TEST_DATABASE_URL="postgres://$$PGUSER:$$PGPASSWORD@127.0.0.1:$$PGPORT/postgres?sslmode=disable" "$$@"' \
-		sh $(SWIFT) test $(VAPOR) --skip-build --filter VaporShopTests
+	@HOLDFAST_TESTS=vapor $(COMPILE) .ci/release.py --vapor .ci/vapor $(SWIFT) test $(VAPOR)
 
 # Without debug information, and only the modules of HoldfastKit.
 COMPILE_OPTIMISED = HOLDFAST_TESTS=optimised,bench $(COMPILE) .ci/quietly $(SWIFT) build --scratch-path "$(OPTIMISED_BUILD)" -c release \

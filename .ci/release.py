@@ -4,10 +4,12 @@
 
     release.py                        the checks of `make lint`; prints page:line for each finding
     release.py --version              prints the version
-    release.py --tag BUILD COMMAND…   `make release`: the same checks; then COMMAND brings BUILD up to date, api.py compares
-                                      BUILD with Tests/API, and HEAD gets an annotated tag. Nothing is pushed.
+    release.py --vapor COMMAND…       `make vapor`: runs COMMAND, and records for which sources it has succeeded
+    release.py --tag BUILD COMMAND…   `make release`: the same checks and that record; then COMMAND brings BUILD up to date, api.py
+                                      compares BUILD with Tests/API, and HEAD gets an annotated tag. Nothing is pushed.
 """
 
+import hashlib
 import pathlib
 import re
 import subprocess
@@ -24,6 +26,9 @@ DEPENDENCY = re.compile(r'\.package\(\s*url:\s*"([^"]*(?:holdfast|…)[^"]*)"\s*
 EXPLANATION = re.compile(r"git[\s/]+(address|URL)", re.IGNORECASE)
 # How the page with the manifest tells its readers to require a version.
 REQUIREMENT = re.compile(rf'`from:\s+"({NUMBER})"`')
+# Only `make vapor` runs these libraries with the real Vapor.
+VAPOR_SOURCES = [f"Sources/Integrations/{library}" for library in ("HoldfastVapor", "HoldfastWeb")]
+VAPOR_RECORD = ".build-vapor/passed"
 DEBIAN_PACKAGE = re.compile(rf"holdfast_({NUMBER})_")
 
 
@@ -102,12 +107,31 @@ def clean_commit() -> str:
     return git("rev-parse", "HEAD")
 
 
+def vapor_digest() -> str:
+    """A hash of the names and contents of the sources that need `make vapor`, as they are in the working tree."""
+    files = git("ls-files", "-z", "--cached", "--others", "--exclude-standard", *VAPOR_SOURCES).split("\0")
+    contents = [(file, (ROOT / file).read_bytes()) for file in sorted(files) if (ROOT / file).is_file()]
+    return hashlib.sha256(repr(contents).encode()).hexdigest()
+
+
+def record_vapor(command: list[str]) -> None:
+    record, digest = ROOT / VAPOR_RECORD, vapor_digest()
+    record.unlink(missing_ok=True)
+    if status := subprocess.run(command, cwd=ROOT, check=False).returncode:
+        sys.exit(status)
+    if vapor_digest() == digest:
+        record.parent.mkdir(exist_ok=True)
+        record.write_text(digest, encoding="utf-8")
+
+
 def make_tag(version: str, build: str, command: list[str]) -> None:
     commit = clean_commit()
     # SwiftPM reads both spellings as the same version.
     if tags := git("tag", "--list", version, f"v{version}").split():
         refuse(f"the tag {tags[0]} exists already; choose a higher version in {SOURCE}")
     check_pages(version, allows_unreleased=False)
+    if read(VAPOR_RECORD) != vapor_digest():
+        refuse("these sources of HoldfastVapor and HoldfastWeb have not passed `make vapor` in this clone; run it")
     if subprocess.run(command, cwd=ROOT, check=False).returncode != 0:
         refuse("this commit does not compile; mend it, and run `make traits`")
     if subprocess.run([ROOT / ".ci/api.py", build, "--exact"], cwd=ROOT, check=False).returncode != 0:
@@ -124,6 +148,8 @@ def main() -> None:
             check_pages(current_version(), allows_unreleased=True)
         case ["--version"]:
             print(current_version())
+        case ["--vapor", *command] if command:
+            record_vapor(command)
         case ["--tag", build, *command] if command:
             make_tag(current_version(), build, command)
         case _:

@@ -15,6 +15,7 @@ VERSION = "Sources/Base/HoldfastCore/Release.swift"
 SOURCE = "Sources/Locks/Holdfast/api.json"
 MODULE = ".build-traits/debug/Modules/Holdfast"
 SWIFT = f"""#!/bin/sh
+[ "$1" != test ] || {{ eval "${{DURING_TESTS:-}}"; exit; }}
 [ "$1" = build ] || exec echo '{{"target": {{"triple": "any"}}}}'
 install -D {SOURCE} {MODULE} && eval "${{DURING_BUILD:-}}"
 """
@@ -22,6 +23,9 @@ DIGESTER = f"""#!/bin/sh
 while [ "$1" != -o ]; do shift; done
 cp {MODULE} "$2"
 """
+DATABASE = '#!/bin/sh\nshift\nexec "$@"\n'
+VAPOR = "Sources/Integrations/HoldfastVapor/Sessions.swift"
+WEB = "Sources/Integrations/HoldfastWeb/Idempotency.swift"
 HINT = "HOLDFAST_GIT_URL is the git address of the repository.\n"
 MANIFEST = '.package(url: "HOLDFAST_GIT_URL", branch: "main", traits: []),\n'
 
@@ -34,7 +38,7 @@ def source(*types):
 class ReleaseTests(unittest.TestCase):
     def setUp(self):
         folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        for name, text in {"swift": SWIFT, "swift-api-digester": DIGESTER}.items():
+        for name, text in {"swift": SWIFT, "swift-api-digester": DIGESTER, "pg_virtualenv": DATABASE}.items():
             (folder / name).write_text(text)
             (folder / name).chmod(0o755)
         # Nothing of the caller's git or make may reach the repository of the test.
@@ -44,15 +48,20 @@ class ReleaseTests(unittest.TestCase):
         (self.clone / ".ci").mkdir(parents=True)
         for path in ("Makefile", ".gitignore", ".ci/release.py", ".ci/api.py", ".ci/modulemaps.py", ".ci/quietly"):
             shutil.copy(ROOT / path, self.clone / path)
+        shutil.copy(ROOT / ".ci/vapor", self.clone / ".ci/vapor")
+        shutil.copy("/bin/true", self.clone / ".ci/bootstrap")
         self.shell("git init -q && git init -q --bare ../origin && git remote add origin ../origin")
         self.commit({
             VERSION: 'package static let version = "1.10.0"\n',
             SOURCE: source("Lease"),
+            VAPOR: "",
+            WEB: "",
             "Package.swift": 'let libraries = ["Holdfast"]\n',
             "Tests/API/Holdfast.txt": "struct Lease\n",
             "CHANGELOG.md": "# Changelog\n\n## 1.10.0\n\nLeases.\n\n## 1.9.0\n\nholdfast_1.9.0_amd64.deb\n",
             "README.md": HINT + MANIFEST + '`from: "1.10.0"`\nholdfast_1.10.0_amd64.deb\n',
         })
+        self.shell("make vapor")
 
     def shell(self, line, succeeds=True):
         result = subprocess.run(
@@ -79,6 +88,21 @@ class ReleaseTests(unittest.TestCase):
         self.assertEqual(self.shell("git describe --exact-match"), "1.10.0\n")
         self.assertEqual(self.shell("git ls-remote origin"), "")
         self.refuses("the tag 1.10.0 exists already")
+
+    def test_refuses_sources_that_have_not_passed_with_vapor(self):
+        for path in (VAPOR, WEB, WEB + ".new"):
+            self.commit({path: "// changed\n"})
+            self.refuses("have not passed `make vapor`")
+            self.shell("make vapor")
+        self.commit({"NOTICE": "Other files need no further run.\n"})
+        self.shell("make release")
+
+    def test_a_run_with_vapor_counts_only_if_it_passes_with_unchanged_sources(self):
+        for suite in ("HoldfastVaporTests", "VaporShopTests"):
+            self.shell(f"DURING_TESTS='case $* in *{suite}*) false; esac' make vapor", succeeds=False)
+            self.refuses("have not passed `make vapor`")
+        self.shell(f"DURING_TESTS='echo >>{WEB}' make vapor && git commit -qam change")
+        self.refuses("have not passed `make vapor`")
 
     def test_refuses_what_is_not_committed(self):
         self.shell("touch new.swift")
