@@ -169,6 +169,8 @@ package final class RedisClient: Sendable {
         var script = ScriptForm.hash
         /// Whether an earlier copy of the command may have taken effect.
         var isRepeat = false
+        /// Whether a replica has refused an earlier copy.
+        var hasMetReplica = false
         var route = ClusterRoute()
         /// The length of the window of an expiring command.
         var windowLength = ExecutionWindow.initialLength
@@ -320,6 +322,12 @@ package final class RedisClient: Sendable {
                 return .sendAgain
             }
             if try await self.follow(line, from: target.connection, exchange: &exchange) { return .sendAgain }
+            if error.kind == "READONLY", self.hasOneEndpoint, !exchange.hasMetReplica {
+                // The address may lead to the new master by now, so one further attempt takes a new connection.
+                exchange.hasMetReplica = true
+                target.connection.startAnew(ifOpenedBefore: sentAt)
+                return .sendLater(error.error)
+            }
             return .sendLater(try await self.retryReason(for: error, from: target.connection, sentAt: sentAt))
         case .success(let reply) where request == nil:
             guard let time = reply.microseconds else {
@@ -351,6 +359,12 @@ package final class RedisClient: Sendable {
             await self.refreshCluster(by: exchange.deadline)
             return .sendLater(error)
         }
+    }
+
+    /// Whether the client knows only an address, and has neither Sentinels nor other servers to turn to.
+    private var hasOneEndpoint: Bool {
+        guard case .one = self.servers else { return false }
+        return self.configuration.sentinels == nil && !self.isOneOfSeveral
     }
 
     private func target(of exchange: Exchange) async throws(LockError) -> Target {

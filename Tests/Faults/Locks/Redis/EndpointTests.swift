@@ -43,11 +43,20 @@ struct EndpointTests {
         }
         try await self.afterMove { locks in
             try self.old.execute("REPLICAOF", "127.0.0.1", "\(self.new.port)")
-            // The first write is refused, and tells the client.
-            try await eventually("no lock") { (try? await locks.withLock("orders") { _ in true }) ?? false }
+            try await locks.withLock("orders") { _ in }
             try await eventually("the subscription stays", within: .seconds(2)) {
                 try Self.listeners(at: self.new).count == 1 && Self.listeners(at: self.old).isEmpty
             }
+        }
+    }
+
+    @Test(.row("R21"))
+    func `a request is refused while the address still leads to the demoted master`() async throws {
+        try await self.afterMove { locks in
+            self.endpoint.leadNewConnections(to: self.old.port)
+            try self.old.execute("REPLICAOF", "127.0.0.1", "\(self.new.port)")
+            let error = await #expect(throws: LockError.self) { try await locks.withLock("orders") { _ in } }
+            #expect(error?.code == .storeRefused)
         }
     }
 
