@@ -36,7 +36,8 @@ final class PrimarySearch: Sendable {
     /// A connection to a server that was accepted.
     struct Login {
         let connection: Libpq
-        /// When the server was started, which tells it from its copies; `nil` if the URL accepts any server.
+        /// When the server was started, which tells it from its copies; `nil` if the URL accepts any server, or
+        /// the role may not ask.
         let serverStart: String?
     }
 
@@ -58,6 +59,7 @@ final class PrimarySearch: Sendable {
         SELECT pg_catalog.concat(pg_catalog.date_part('epoch', pg_catalog.pg_postmaster_start_time())) \
         WHERE NOT pg_catalog.current_setting('transaction_read_only')::pg_catalog.bool
         """
+    private static let insufficientPrivilege = "42501"
     private static let readOnly = PostgresFailure("the server is a standby, or read-only", state: "25006")
 
     /// The timeout of a statement.
@@ -188,8 +190,15 @@ final class PrimarySearch: Sendable {
     private func accept(_ connection: Libpq, by plan: Plan) -> Result<Login, PostgresFailure> {
         let limit = Duration.seconds(plan.secondsPerHost > 0 ? plan.secondsPerHost : 86_400)
         return Result { () throws(PostgresFailure) in
-            guard let start = try connection.answer(to: Self.question, within: limit).first else { throw Self.readOnly }
-            return Login(connection: connection, serverStart: start)
+            do throws(PostgresFailure) {
+                let start = try connection.answer(to: Self.question, within: limit).first
+                guard let start else { throw Self.readOnly }
+                return Login(connection: connection, serverStart: start)
+            } catch  where error.state == Self.insufficientPrivilege {
+                let isReadOnly = try connection.answer(to: "SHOW transaction_read_only", within: limit) != ["off"]
+                guard !isReadOnly else { throw Self.readOnly }
+                return Login(connection: connection, serverStart: nil)
+            }
         }
     }
 }

@@ -31,4 +31,13 @@ struct EndpointTests {
             #expect(held.contains("last"))
         }
     }
+
+    @Test(.row("P10"))
+    func `a role that may not ask for the start of the server still finds the primary`() async throws {
+        let primary = try await PostgresServer()
+        try await primary.execute("REVOKE EXECUTE ON FUNCTION pg_postmaster_start_time() FROM PUBLIC")
+        let standby = try await PostgresServer(following: primary)
+        let store = try PostgresLockStore(url: primary.url(through: [standby.port, primary.port]))
+        #expect(try await withLockService(store: store) { try await $0.withLock("orders") { _ in true } })
+    }
 }
