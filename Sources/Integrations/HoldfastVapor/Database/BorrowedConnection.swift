@@ -93,7 +93,8 @@ final class BorrowedConnection: Sendable {
         return promise.futureResult.always { _ in limit?.cancel() }
     }
 
-    private func refusal(of purpose: Purpose) -> (any Error)? {
+    /// Returns why no call may be made now; the answer holds only until the event loop does something else.
+    func refusal(of purpose: Purpose) -> (any Error)? {
         if let failure = self.state.withLock({ $0.failure }) { return failure }
         if purpose != .rollback, let error = self.cancellation?.error { return error }
         return self.connection.isClosed ? ConnectionClosed() : nil

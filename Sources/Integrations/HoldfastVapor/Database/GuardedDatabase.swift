@@ -136,7 +136,9 @@ extension GuardedDatabase: SQLDatabase {
     func withSession<Value>(_ closure: @escaping @Sendable @concurrent (any SQLDatabase) async throws -> Value)
         async throws -> Value
     {
-        try await self.run { database in
+        // In the caller's task, the closure shares its cancellation.
+        guard self.connection == nil else { return try await closure(self) }
+        return try await self.run { database in
             database.eventLoop.makeFutureWithTask { Transfer(try await closure(database)) }
         }.get().value
     }
@@ -150,7 +152,13 @@ extension GuardedDatabase: PostgresDatabase {
     func withConnection<Value>(_ closure: @escaping (PostgresConnection) -> EventLoopFuture<Value>)
         -> EventLoopFuture<Value>
     {
-        self.run { $0.postgres.withConnection(closure) }
+        self.run { database in
+            // PostgresKit sends each query from such a closure, past the guard.
+            if let refusal = database.connection?.refusal(of: .work) {
+                return database.eventLoop.makeFailedFuture(refusal)
+            }
+            return database.postgres.withConnection(closure)
+        }
     }
 }
 

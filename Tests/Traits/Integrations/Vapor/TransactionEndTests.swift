@@ -172,6 +172,38 @@ struct TransactionEndTests {
         #expect(try await self.shop.payments == 1)
     }
 
+    @Test(arguments: [Kind.fenced, .plain])
+    func `a query of PostgresKit throws after the connection has closed`(kind: Kind) async throws {
+        try await self.shop.withApp { app in
+            let error = try await self.error {
+                try await self.transact(kind, in: app) { db in
+                    try await db.pay()
+                    try await self.shop.endTransactions()
+                    try? await Task.sleep(for: Self.timeToNotice)
+                    try await #require(db as? any PostgresDatabase).sql().raw("SELECT 1").run()
+                }
+            } after: { _ in
+            }
+            #expect((error as? any DatabaseError)?.isConnectionClosed == true)
+            try await self.transact(kind, in: app) { try await $0.pay() }
+        }
+    }
+
+    @Test func `a closed connection cancels a session inside fenced work`() async throws {
+        try await self.shop.withApp { app in
+            let error = try await self.error {
+                try await self.transact(.fenced, in: app) { db in
+                    try await #require(db as? any SQLDatabase).withSession { _ in
+                        try await self.shop.endTransactions()
+                        try await Task.sleep(for: .seconds(600))
+                    }
+                }
+            } after: { _ in
+            }
+            #expect(error != nil)
+        }
+    }
+
     @Test(arguments: Kind.allCases, [false, true])
     func `a transaction and its lock last until a closure that ignores their end returns`(kind: Kind, isCancelled: Bool)
         async throws
