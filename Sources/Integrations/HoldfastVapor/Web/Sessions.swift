@@ -42,6 +42,8 @@ extension Application {
 private struct HoldfastSessions: AsyncSessionDriver {
     /// The session of a request as it was read.
     private struct Original: StorageKey { typealias Value = SessionStore.Session }
+    /// The caller's own session; a handler can read those of others too.
+    private struct OfCookie: StorageKey { typealias Value = SessionStore.Session }
 
     static let name = "sessions"
     private static let idBytes = 32
@@ -52,9 +54,13 @@ private struct HoldfastSessions: AsyncSessionDriver {
     @concurrent
     func createSession(_ data: SessionData, for request: Request) async throws -> SessionID {
         let id = Hex.text(of: (0..<Self.idBytes).map { _ in UInt8.random(in: .min ... .max) })
-        try await self.store.get().replace(id, by: data.snapshot)
         // A login takes a new ID, and the former one must not stay valid beside it.
-        if let former = request.storage[Original.self] { try await self.store.get().remove(former.id) }
+        if let former = request.storage[OfCookie.self], request.hasSession, request.session.id == nil {
+            try await self.store.get().move(former, to: id, with: data.snapshot)
+            request.storage[OfCookie.self] = nil
+        } else {
+            try await self.store.get().replace(id, by: data.snapshot)
+        }
         return SessionID(string: id)
     }
 
@@ -62,6 +68,10 @@ private struct HoldfastSessions: AsyncSessionDriver {
     func readSession(_ id: SessionID, for request: Request) async throws -> SessionData? {
         guard Self.isOurs(id), let session = try await self.store.get().read(id.string) else { return nil }
         request.storage[Original.self] = session
+        if request.storage[OfCookie.self] == nil, request.cookies.all.values.contains(where: { $0.string == id.string })
+        {
+            request.storage[OfCookie.self] = session
+        }
         return SessionData(initialData: session.data)
     }
 

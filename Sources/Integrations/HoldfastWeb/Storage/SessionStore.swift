@@ -12,6 +12,10 @@ package final class SessionStore: Sendable {
         package let id: String
         package let data: [String: String]
         fileprivate let needsRenewal: Bool
+
+        fileprivate func keys(changedIn data: [String: String]) -> Set<String> {
+            Set(data.keys).union(self.data.keys).filter { data[$0] != self.data[$0] }
+        }
     }
 
     private let values: ValueStore
@@ -38,7 +42,7 @@ package final class SessionStore: Sendable {
     ///
     /// - Returns: What a further change of the request is compared with.
     package func save(_ data: [String: String], over original: Session, logger: Logger) async throws -> Session {
-        let changedKeys = Set(data.keys).union(original.data.keys).filter { data[$0] != original.data[$0] }
+        let changedKeys = original.keys(changedIn: data)
         if !changedKeys.isEmpty {
             try await ValueStore.afterEffect {
                 try await self.values.update(key: original.id, expires: self.lifetime) {
@@ -50,6 +54,16 @@ package final class SessionStore: Sendable {
             await self.renew(original.id, logger: logger)
         }
         return Session(id: original.id, data: data, needsRenewal: false)
+    }
+
+    /// Moves a session to a new ID with the changes of a request, and ends the former one.
+    ///
+    /// What other requests have changed meanwhile moves too. After a logout, only the request's own changes remain.
+    package func move(_ original: Session, to id: String, with data: [String: String]) async throws {
+        var merged = try await self.read(original.id)?.data ?? [:]
+        for key in original.keys(changedIn: data) { merged[key] = data[key] }
+        try await self.replace(id, by: merged)
+        try await self.remove(original.id)
     }
 
     /// Stores a session that the request has not read, unless it was removed.

@@ -122,6 +122,9 @@ public final class Request: Sendable {
     public var headers: HTTPHeaders { unimplemented() }
     public var body: Body { unimplemented() }
     public var parameters: Parameters { unimplemented() }
+    public var cookies: HTTPCookies { unimplemented() }
+    public var hasSession: Bool { unimplemented() }
+    public var session: Session { unimplemented() }
 }
 
 public final class Response: AsyncResponseEncodable, Sendable {
@@ -219,6 +222,12 @@ public struct SessionData: Codable, Equatable, Sendable {
     public let snapshot: [String: String]
     public init(initialData data: [String: String]) { self.snapshot = data }
 }
+public struct HTTPCookies {
+    public struct Value { public var string: String }
+
+    public var all: [String: Value]
+}
+public final class Session { public var id: SessionID? }
 public struct SessionID: Sendable {
     public let string: String
     public init(string: String) { self.string = string }

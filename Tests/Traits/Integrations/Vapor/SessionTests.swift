@@ -37,6 +37,14 @@ struct SessionTests {
                 request.session.id = nil
                 return ""
             }
+            web.post("pair", ":other") { request in
+                let driver = request.application.sessions.driver
+                let other = SessionID(string: try request.parameters.require("other"))
+                _ = try await driver.readSession(other, for: request).get()
+                let paired = try await driver.createSession(request.session.data, for: request).get()
+                if request.url.query == "renew" { request.session.id = nil }
+                return paired.string
+            }
             web.post("logout") { request in
                 request.auth.logout(Member.self)
                 request.session.unauthenticate(Member.self)
@@ -51,6 +59,7 @@ struct SessionTests {
                 steps.append("begun")
                 try await eventually { steps.values.contains("go on") }
                 if request.parameters.get("action") == "write" { request.session.data["theme"] = "dark" }
+                if request.parameters.get("action") == "renew" { request.session.id = nil }
                 return ""
             }
             var cookie = HTTPHeaders()
@@ -101,6 +110,31 @@ struct SessionTests {
             for (cookie, expected) in [(former, "nobody -"), (renewed, "ada -"), (other, "ada -")] {
                 #expect(try await app.testing().sendRequest(.POST, "me", headers: cookie).body.string == expected)
             }
+        }
+    }
+
+    @Test(arguments: [false, true])
+    func `a handler that reads and creates further sessions ends at most its own`(renews: Bool) async throws {
+        try await self.withSession { app, own in
+            var other = HTTPHeaders()
+            other.cookie = try await app.testing().sendRequest(.POST, "login").headers.setCookie
+            let id = try #require(other.cookie?.all.values.first?.string)
+            _ = try await app.testing().sendRequest(.POST, "pair/\(id)?\(renews ? "renew" : "")", headers: own)
+            for (cookie, expected) in [(own, renews ? "nobody -" : "ada -"), (other, "ada -")] {
+                #expect(try await app.testing().sendRequest(.POST, "me", headers: cookie).body.string == expected)
+            }
+        }
+    }
+
+    @Test func `a request that takes a new ID undoes neither a logout nor a cart`() async throws {
+        try await self.withSession { app, cookie in
+            async let slow = app.testing().sendRequest(.POST, "slow/renew", headers: cookie)
+            try await eventually { !self.steps.values.isEmpty }
+            for path in ["cart", "logout"] { _ = try await app.testing().sendRequest(.POST, path, headers: cookie) }
+            self.steps.append("go on")
+            var renewed = HTTPHeaders()
+            renewed.cookie = try await slow.headers.setCookie
+            #expect(try await app.testing().sendRequest(.POST, "me", headers: renewed).body.string == "nobody tea")
         }
     }
 
