@@ -23,7 +23,7 @@ struct AwaitedHandlerTests {
         case .lock: return RequestLock(service.locks) { _, _ in "orders" }
         case .key: return IdempotencyKey(try service.persistDriver(), locks: service.locks) { _, _ in "ada" }
         case .rateLimit:
-            let limiter = try RateLimiter("orders", limit: RateLimit(9, per: .seconds(1)), on: service.locks)
+            let limiter = try RateLimiter("orders", limit: RateLimit(9, per: .seconds(1), burst: 9), on: service.locks)
             return RequestRateLimit(limiter) { _, _ in "ada" }
         case .cache:
             return ResponseCache(try service.caches.cache("pages", of: CachedResponse.self, keyedBy: String.self))
@@ -42,7 +42,7 @@ struct AwaitedHandlerTests {
 
     @Test(arguments: Kind.allCases, Ending.allCases)
     func `a middleware waits for a handler that ignores its end`(kind: Kind, ending: Ending) async throws {
-        try await withHoldfast(url: "memory:") { service in
+        _ = try await withHoldfast(url: "memory:") { service in
             try await ClosureContract.check(cancelling: ending == .cancellation) { handler in
                 let request = try Self.request(kind == .cache ? .get : .post)
                 _ = try await Self.middleware(kind, on: service).handle(request, context: Self.context) { _, _ in
