@@ -166,7 +166,7 @@ MUTANTS = [
     Mutant(
         "subscription", "a subscription stays with its server", "redis",
         "Clients/HoldfastRedisClient/Connection/ConnectionGroup.swift",
-        "where member.report.id != server", "& && server.isEmpty", change="demoted",
+        "where member.report.id != server", "where member.report.id == nil", change="demoted",
     ),
     Mutant(
         "endpoint", "nobody asks where the address leads", "majority",
