@@ -43,7 +43,8 @@ extension LockKeys {
         to target: CommandConnection,
         by deadline: NIODeadline
     ) async -> Bool {
-        let (asking, read) = (CommandRequest.strings(["ASKING"]), ["GET", "hf:o:{\(self.slot.tag)}:token"])
+        let asking = CommandRequest.strings(["ASKING"])
+        let read = ["GET", "hf:o:{\(self.slot.tag)}:token"]
         guard var mark = try? await source.send(.strings(read), by: deadline).get() else { return false }
         if case .error = mark {
             guard let moved = try? await target.send(all: [asking, .strings(read)], by: deadline).last?.get() else {
