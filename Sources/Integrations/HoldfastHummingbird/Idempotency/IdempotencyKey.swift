@@ -132,7 +132,7 @@ private struct Exchange<Context: RequestContext>: WebExchange {
     var contentLength: Int? { self.request.headers[.contentLength].flatMap { Int($0) } }
     var bodyLimit: Int { self.context.maxUploadSize }
     var keepsRouteLimit: Bool { true }
-    var isEncoded: Bool { self.request.headers[values: .contentEncoding].contains { $0.lowercased() != "identity" } }
+    var contentEncodings: [String] { self.request.headers[values: .contentEncoding] }
     var logger: Logger { self.context.logger }
 
     mutating func collectBody(upTo limit: Int) async throws -> ByteBuffer? {

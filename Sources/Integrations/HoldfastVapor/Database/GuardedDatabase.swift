@@ -171,7 +171,7 @@ extension Database {
     }
 
     /// Waits inside a transaction for an event, as for a query: the wait fails when the connection closes.
-    func whileConnected(waitFor event: @escaping () -> EventLoopFuture<Void>) -> EventLoopFuture<Void> {
+    func waitUnlessClosed(for event: @escaping () -> EventLoopFuture<Void>) -> EventLoopFuture<Void> {
         (self as? GuardedDatabase)?.call { _ in event() } ?? event()
     }
 }

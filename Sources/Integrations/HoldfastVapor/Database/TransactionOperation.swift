@@ -53,7 +53,7 @@ struct TransactionOperation: Sendable {
         self.begun = database.eventLoop.makePromise()
         self.worked = database.eventLoop.makePromise()
         self.ended = database.guarded(by: self.cancellation).transaction { [begun, worked] connection in
-            connection.whileConnected {
+            connection.waitUnlessClosed {
                 begun.succeed(connection)
                 return worked.futureResult
             }

@@ -114,7 +114,7 @@ private struct Exchange: WebExchange {
     var contentLength: Int? { self.request.headers["Content-Length"].first.flatMap { Int($0) } }
     var bodyLimit: Int { self.request.application.routes.defaultMaxBodySize.value }
     var keepsRouteLimit: Bool { self.request.body.data != nil || BodyStream(of: self.request) != nil }
-    var isEncoded: Bool { self.request.headers["Content-Encoding"].contains { $0.lowercased() != "identity" } }
+    var contentEncodings: [String] { self.request.headers["Content-Encoding"] }
     var logger: Logger { self.request.logger }
 
     mutating func collectBody(upTo limit: Int) async throws -> ByteBuffer? {

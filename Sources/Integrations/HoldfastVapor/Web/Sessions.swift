@@ -13,7 +13,8 @@ extension Application.Sessions.Provider {
     ///
     /// Each request reads the store, so a logout counts for all replicas at once, and a request in flight does not undo it.
     /// A request writes only the keys of its session that it has changed. One that changes none prolongs the session, at
-    /// most once a minute. One that gets a new ID, by `session.id = nil`, ends its former session. While the store is down, requests with a session get 503.
+    /// most once a minute. One that gets a new ID, by `session.id = nil`, ends its former session. While the store is
+    /// down, requests with a session get 503.
     ///
     /// - Parameter lifetime: How long a session lasts without a request.
     /// - Returns: The provider, for `app.sessions.use`.

@@ -33,8 +33,10 @@ struct RequestFingerprint: Sendable {
         guard let body = try await exchange.collectBody(upTo: limit) else {
             throw Rejection(.contentTooLarge, message: "a request with an Idempotency-Key can have \(limit) bytes")
         }
+        // The server may have decoded the body, which changes its length.
+        let isEncoded = exchange.contentEncodings.contains { $0.lowercased() != "identity" }
         // Over HTTP/2, Vapor ends the body of a closed connection as if it were whole.
-        if let length = exchange.contentLength, body.readableBytes < length, !exchange.isEncoded {
+        if let length = exchange.contentLength, body.readableBytes < length, !isEncoded {
             throw Rejection(.badRequest, message: "the body is shorter than its Content-Length")
         }
         let hash = body.withUnsafeReadableBytes { FNV1a.hash($0) }

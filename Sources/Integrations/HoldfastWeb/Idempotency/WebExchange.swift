@@ -21,8 +21,8 @@ package protocol WebExchange: Sendable {
     var bodyLimit: Int { get }
     /// Whether a route can still apply its own limit after ``collectBody(upTo:)``.
     var keepsRouteLimit: Bool { get }
-    /// Whether it has a `Content-Encoding`, so that the server may have changed the length of the body.
-    var isEncoded: Bool { get }
+    /// Its headers `Content-Encoding`.
+    var contentEncodings: [String] { get }
     /// Its logger.
     var logger: Logger { get }
 
