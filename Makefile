@@ -243,8 +243,8 @@ bench: command ## Measure the rates of the README: in memory, on SQLite, Redis a
 	@$(MAKE) --no-print-directory bench-cache
 
 bench-cache: ## Measure a service with each kind of cache beside one without; a part of `make bench` (BESIDE=another RowReader)
-	@.ci/bootstrap python3 libhiredis-dev libpq-dev libsqlite3-dev redis-server postgresql
-	@$(COMPILE_OPTIMISED) --product RowReader
+	@.ci/bootstrap python3 libhiredis-dev libpq-dev libsqlite3-dev libzookeeper-mt-dev redis-server postgresql $(ZOOKEEPER)
+	@$(COMPILE_OPTIMISED),ZooKeeper --product RowReader
 	@python3 -B Benchmarks/worth.py $(BESIDE) "$(OPTIMISED_BUILD)/release/RowReader"
 
 instructions: optimised ## Compare the instructions of a lock cycle, hits, a write and misses, and the statements of a miss, with the baseline (WRITE=yes renews it)

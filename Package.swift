@@ -332,7 +332,7 @@ if isLinux {
     tests("Locks/SQLite", .fault, uses: ["HoldfastSQLite"] + commands)
     tests("Cache/Tiers", .integration, uses: ["TierTestSupport", "CacheTestSupport"] + commands + nio)
     tests("Cache/Tiers", .trait, uses: ["TierTestSupport"])
-    let workers: Uses = ["TierTestSupport", "CacheTestSupport", "CacheWorker"]
+    let workers: Uses = ["TierTestSupport", "CacheTestSupport", "CacheWorker", "StampedeWorker"]
     tests("Cache/Tiers", .fault, uses: workers + commands, scripts: ["Partners"])
     tests("Values/Values", .trait, uses: values + commands)
     tests("Server/Server", .trait, uses: server + commands, scripts: ["Clients", "Conformance", "Load", "Outage"])
@@ -389,6 +389,7 @@ if words("HOLDFAST_TESTS").contains("trait"), !kinds.contains("vapor") {
 if kinds.contains("fault") || kinds.contains("trait") {
     let uses: Uses = cache + tiers + ["HoldfastTesting", "CacheTestSupport"]
     package.targets.append(program("CacheWorker", uses: uses, at: "Tests/Support/CacheWorker"))
+    package.targets.append(program("StampedeWorker", uses: ["HoldfastKit"], at: "Tests/Support/StampedeWorker"))
     let services: Uses = ["HoldfastKit", "HoldfastViews", "PostgresTestSupport", "ShopAPI"]
     let chaos = program("HoldfastChaos", uses: uses + stores + services, at: "Tests/Chaos")
     chaos.exclude = ["README.md", "mutants.py", "Preload"]
@@ -402,7 +403,8 @@ if kinds.contains("soak") {
         ["HoldfastKit", "HoldfastHummingbird", "HoldfastPostgresCache"] + hummingbird
     let service = Target.executableTarget(name: "SoakShop", path: "Tests/Chaos/Soak/Service", packageAccess: false)
     service.dependencies = uses + ["ShopAPI", "CShop"]
-    service.swiftSettings = [.treatAllWarnings(as: .error)]
+    // `make soak FROM=` compiles the same service with an older manifest and library, which lack that setting.
+    service.swiftSettings = [.treatAllWarnings(as: .error), .define("HasLoadGuardSetting")]
     package.targets += [service, .systemLibrary(name: "CShop", path: "Tests/Chaos/Soak/C")]
 }
 if kinds.contains("optimised") {

@@ -3,7 +3,7 @@
 """Measures whether a service is faster with a cache than without one, on a private PostgreSQL and a private Redis.
 
 Three replicas of 16 tasks read a table of a million rows, of which 20 change each second. The figures are medians of
-interleaved rounds. With several programs, such as those of two commits, each gets its own rows in the same table.
+interleaved rounds. The ways redlock and zookeeper have their locks there, and their cache on the same Redis. With several programs, such as those of two commits, each gets its own rows in the same table.
 """
 
 import argparse
@@ -15,6 +15,7 @@ import random
 import socket
 import statistics
 import subprocess
+import tempfile
 import threading
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -28,7 +29,7 @@ FROM generate_series(1, {ROWS}) AS id; ALTER TABLE product ADD PRIMARY KEY (id)"
 ROW = "SELECT version, name, description FROM product WHERE id = $1"
 DEAR = ROW + " AND (SELECT count(DISTINCT name) FROM product WHERE id BETWEEN $1 % 900000 AND $1 % 900000 + 2000) > 0"
 RIVALS = ["none", "by-hand"]
-WAYS = [*RIVALS, "local", "postgres", "redis"]
+WAYS = [*RIVALS, "local", "postgres", "redis", "redlock", "zookeeper"]
 
 
 class Case(NamedTuple):
@@ -49,6 +50,8 @@ class Servers(NamedTuple):
     url: str
     redis_port: int
     pids: list[int]
+    # The URL of the locks, for the ways that have a store of their own for them.
+    locks: dict[str, str]
 
 
 def free_port() -> int:
@@ -58,21 +61,48 @@ def free_port() -> int:
 
 
 @contextlib.contextmanager
+def running(*command: str) -> Iterator[int]:
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as server:
+        try:
+            yield server.pid
+        finally:
+            server.terminate()
+
+
+def redis_on(port: int) -> contextlib.AbstractContextManager[int]:
+    return running("redis-server", "--bind", "127.0.0.1", "--port", str(port), "--save", "")
+
+
+@contextlib.contextmanager
+def start_lock_stores() -> Iterator[dict[str, str]]:
+    with contextlib.ExitStack() as stack:
+        hosts = []
+        for _ in range(3):
+            port = free_port()
+            stack.enter_context(redis_on(port))
+            hosts.append(f"127.0.0.1:{port}")
+        port = free_port()
+        settings = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()), "zoo.cfg")
+        settings.write_text(
+            f"tickTime=2000\ndataDir={settings.parent}\nclientPort={port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n"
+        )
+        jars = "/usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar"
+        stack.enter_context(running("java", "-cp", jars, "org.apache.zookeeper.server.ZooKeeperServerMain", str(settings)))
+        yield {"redlock": f"redis://{','.join(hosts)}?guard=off", "zookeeper": f"zookeeper://127.0.0.1:{port}/bench?tick=2s"}
+
+
+@contextlib.contextmanager
 def start_servers() -> Iterator[Servers]:
     port = free_port()
-    with private_server("listen_addresses=127.0.0.1", f"port={port}", "shared_buffers=1GB"):
+    with start_lock_stores() as locks, private_server("listen_addresses=127.0.0.1", f"port={port}", "shared_buffers=1GB"):
         url = f"postgres://postgres@127.0.0.1:{port}/postgres"
         run("psql", url, "-c", TABLE, "-c", "VACUUM ANALYZE", "-c", "CHECKPOINT")
         # Otherwise the first rounds would pay for filling the server's buffers.
         run("psql", url, "-c", "CREATE EXTENSION pg_prewarm", "-c", "SELECT pg_prewarm('product'), pg_prewarm('product_pkey')")
         postmaster = int(run("psql", "-At", url, "-c", "SELECT pg_read_file('postmaster.pid')").split()[0])
         redis_port = free_port()
-        command = ["redis-server", "--bind", "127.0.0.1", "--port", str(redis_port), "--save", ""]
-        with subprocess.Popen(command, stdout=subprocess.DEVNULL) as redis:
-            try:
-                yield Servers(url, redis_port, [postmaster, redis.pid])
-            finally:
-                redis.terminate()
+        with redis_on(redis_port) as redis:
+            yield Servers(url, redis_port, [postmaster, redis], locks)
 
 
 @contextlib.contextmanager
@@ -111,6 +141,7 @@ def measure(program: str, way: str, case: Case, servers: Servers, seconds: float
         "way": way,
         "databaseURL": servers.url,
         "redisPort": servers.redis_port,
+        "locksURL": servers.locks.get(way),
         "query": case.query,
         "keyCount": case.keys,
         "isSkewed": case.is_skewed,

@@ -25,9 +25,11 @@ struct RowReader: Sendable {
             try await withHoldfast(url: self.workload.databaseURL) { try await self.measureLocalCache(of: $0) }
         case .postgres:
             try await withHoldfast(url: self.workload.databaseURL) { try await self.measureSharedCache(of: $0) }
-        case .redis:
+        case .redis, .redlock, .zookeeper:
             let url = "redis://127.0.0.1:\(self.workload.redisPort)"
-            try await withHoldfast(url: url) { try await self.measureSharedCache(of: $0) }
+            try await withHoldfast(url: self.workload.locksURL ?? url, cachesURL: url) {
+                try await self.measureSharedCache(of: $0)
+            }
         }
     }
 
@@ -45,7 +47,7 @@ struct RowReader: Sendable {
             $0.options.timeToLive = .seconds(300)
         }
         let products = cache.withLoader { id in await self.database.product(id) }
-        if self.workload.way == .redis {
+        if self.workload.way != .postgres {
             products.addTags { TableTags().row($0, of: "product") }
             let feed = try PostgresChangeFeed(PostgresPool(url: self.workload.databaseURL), watching: ["product"])
             try holdfast.follow(feed, invalidating: [cache])

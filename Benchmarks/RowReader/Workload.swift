@@ -11,6 +11,8 @@ struct Workload: Decodable, Sendable {
         case local
         case postgres
         case redis
+        case redlock
+        case zookeeper
     }
 
     typealias Read = @Sendable (Int) async throws -> Product
@@ -18,6 +20,8 @@ struct Workload: Decodable, Sendable {
     var way: Way
     var databaseURL: String
     var redisPort: Int32
+    /// The store of the locks beside Redis, for the ways that have one.
+    var locksURL: String?
     var query: String
     var keyCount: Int
     /// Whether the keys follow Zipf's law; otherwise all are equally likely.

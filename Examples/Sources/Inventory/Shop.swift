@@ -13,6 +13,7 @@ struct Shop {
         self.prices = try holdfast.caches.sharedCache("prices", of: Int.self, keyedBy: String.self) {
             $0.options.timeToLive = .seconds(300)
             $0.writing = .through(database)
+            $0.guardsLoadsWithLocks = true  // by default, Redis guards a load itself, which is faster
         }
         .withLoader { product in try await database.price(of: product) }
     }

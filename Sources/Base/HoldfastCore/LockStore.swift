@@ -260,26 +260,15 @@ public struct StoreCapabilities: Sendable, Hashable, Codable {
     package static var quorumName: String { "redis quorum" }
     /// Whether fencing tokens are microseconds since 1970; `nil` if the store does not say.
     package private(set) var hasTimesAsTokens: Bool?
-    /// Whether each grant is a durable commit of a database server; `nil` if the store does not say.
-    package private(set) var commitsEachGrant: Bool?
     /// Whether the queue takes ``LockRequest/waited`` into account; `nil` if the store does not say.
     package private(set) var backdates: Bool?
     /// The value to which ``sessionLease`` can grow; `nil` if it is fixed.
     package var longestSessionLease: Duration?
-    /// Tells a cache tier whether it is on the same server; `nil` if the store does not say.
-    package var serverDigest: UInt64?
 
     /// The same description, of a store that queues requests by when they began to wait in their processes.
     package var backdating: StoreCapabilities {
         var capabilities = self
         capabilities.backdates = true
-        return capabilities
-    }
-
-    /// The same description, of a store that commits each grant.
-    package var committingEachGrant: StoreCapabilities {
-        var capabilities = self
-        capabilities.commitsEachGrant = true
         return capabilities
     }
 

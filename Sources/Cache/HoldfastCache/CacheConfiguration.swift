@@ -98,6 +98,10 @@ public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sen
     /// With write-through, it is also how long an old value can stay after the commit. That commit may arrive up to
     /// twice this time after the error or the death of its writer.
     public var loadLease: Duration = .seconds(5)
+    /// Whether the lock service guards the loads of this shared cache, instead of the tier.
+    ///
+    /// It begins as ``CacheServiceConfiguration/guardsLoadsWithLocks``, which describes it.
+    public var guardsLoadsWithLocks = false
     /// The most invalidated tags that the shared tier keeps apart; 250,000 by default.
     ///
     /// A tag is kept for as long as an entry can live. Beyond this number the oldest ones are forgotten, and the entries

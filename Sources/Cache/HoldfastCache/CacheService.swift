@@ -32,8 +32,8 @@ import Tracing
 ///
 /// **A lock inside a load.** If a load has to wait for a lock that one of its callers holds, that caller runs the
 /// loader in its own task and re-enters the lock. The part of the loader before the lock then runs twice. Other loads
-/// wait until the lock is free. If another process is loading the key, the holder checks once a second whether a
-/// request waits for one of its locks, and then loads the key itself.
+/// wait until the lock is free. If another process is loading the key, the holder waits for its value like any
+/// reader. A loader there that needs the holder's lock ends at its `hardTimeout`, with an error that names the lock.
 ///
 /// **Shutdown.** Prefer `shutDown()` to cancellation for a service with shared caches:
 ///
@@ -71,7 +71,7 @@ public final class CacheService: Sendable {
         var failing: Set<CachePart> = []
         /// The change feeds that invalidate caches of this service.
         var feeds: [String: FeedHealth] = [:]
-        /// A lock service beside that of the loads, which profiles for operators include.
+        /// A lock service beside that of the caches, which profiles for operators include.
         var otherLocks: LockService?
         /// The table of sessions on a Redlock, once a driver has asked for it.
         var quorumTable: QuorumTable?
@@ -82,12 +82,10 @@ public final class CacheService: Sendable {
     typealias Job = ServiceTasks.Job
 
     let configuration: CacheServiceConfiguration
-    /// Where loads claim their keys, unless they need a short session; `nil` without a tier.
+    /// Where loads claim their keys in the tier; `nil` without a tier.
     let claims: ClaimLocator?
-    /// The locator for each `loadLease` of the shared caches.
-    let claimsByLease = Mutex<[Duration: ClaimLocator]>([:])
-    /// The locks of writes, whose tokens the source compares for ever, so they cannot come from a tier.
-    let writeLocks: GuardedLocks?
+    /// The locks of writes, whose tokens the source compares for ever, and of the loads that the tier does not guard.
+    let locks: GuardedLocks?
     /// The name of this process in the entries that it writes to the tier.
     let name: String
     /// The tag of the entries that this process makes of tagged values of its shared caches; see ``MissedInvalidations``.
@@ -125,8 +123,8 @@ public final class CacheService: Sendable {
     ///   - tier: The store of shared caches; `nil` for caches of this process only. The service runs it.
     ///   - bus: Tells other processes about changes. Without one, a process notices changes of others when an entry
     ///     expires. The service runs it.
-    ///   - locks: Lets one process load a key for all; run it beside this service. Without one, the tier does that if
-    ///     it ``CacheTier/keepsLoadLocks``.
+    ///   - locks: Orders the writes of a write-through cache; run it beside this service. It also guards loads if the
+    ///     tier cannot (``CacheTier/keepsLoadLocks``), or with ``CacheServiceConfiguration/guardsLoadsWithLocks``.
     ///   - observer: Receives events and reports.
     ///   - clock: The clock of lifetimes and timeouts; replace it in tests.
     ///   - generator: The source of randomness.
@@ -151,15 +149,13 @@ public final class CacheService: Sendable {
             tasks.addImmediately(Self.inContext($0))
         }
         let limit = tier?.timeout ?? CacheLimits.longestWait
-        self.writeLocks = locks.map { GuardedLocks($0, host: host, limit: limit) }
+        self.locks = locks.map { GuardedLocks($0, host: host, limit: limit) }
         self.loaders = LoaderLimit(configuration.maximumLoads)
         var generator = generator
         let origin = generator.next()
         let process = locks?.identity ?? .current(instance: origin)
         self.name = process.name
-        self.claims = tier.map { [writeLocks] in
-            ClaimLocator(tier: $0, locks: writeLocks, process: process, clock: time)
-        }
+        self.claims = tier.map { ClaimLocator(tier: $0, process: process, clock: time) }
         self.sourceTag = CacheLimits.sourceTagPrefix + String(origin, radix: 16)
         self.generator = Mutex(generator)
         self.tier = tier.map { tier in
@@ -247,8 +243,6 @@ public final class CacheService: Sendable {
         }
         guard !isTaken else { throw CacheError(.invalidArgument, "the service already has a cache named \(name)") }
         if let tierClient = cache.tierClient {
-            // A session of the loads connects before the first one needs it.
-            _ = self.claims(forLease: tierClient.loadLease)
             self.tasks.add { await tierClient.recovery.run() }
             self.tasks.add { await cache.searchMissedInvalidations(in: tierClient) }
         }
@@ -540,7 +534,7 @@ extension CacheService {
                     group.addTask { try await self.hold { await tier.run() } }
                     group.addTask { await tier.watch { self.caches.first { $0.recovery != nil }?.name } }
                 }
-                if let locks = self.writeLocks { group.addTask { await locks.watch() } }
+                if let locks = self.locks { group.addTask { await locks.watch() } }
                 if let bus = self.bus { group.addTask { await self.listen(bus) } }
                 if let responder = self.responder { group.addTask { await responder.run(for: self) } }
                 defer {

@@ -34,6 +34,13 @@ public struct CacheServiceConfiguration: Sendable {
     ///
     /// 10 s by default.
     public var drainTimeout: Duration = .seconds(10)
+    /// Whether the lock service guards the loads of shared caches, instead of the tier; each cache can overrule that.
+    ///
+    /// `false` by default: a load is claimed beside its entry, and costs the lock store nothing.
+    ///
+    /// With `true`, a load takes the lock `cache/NAME/KEY`, and its loader gets the fencing token of the lock store. A
+    /// miss then takes about five round trips instead of two. Processes with different settings each load a key once.
+    public var guardsLoadsWithLocks = false
     /// How calls of the shared tier are retried.
     public var tierRetries = RetryPolicy()
     /// How often expired entries are removed.

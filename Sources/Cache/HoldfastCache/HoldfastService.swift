@@ -42,7 +42,7 @@ public final class HoldfastService: Sendable {
     /// The caches.
     public let caches: CacheService
     /// The lock service of ``caches``.
-    private let loadLocks: LockService
+    private let cacheLocks: LockService
     /// Whether the tier is in a store of its own, whose refusal the locks do not find.
     private let hasSecondStore: Bool
     let jobs = ServiceJobs()
@@ -60,7 +60,7 @@ public final class HoldfastService: Sendable {
     ///   - locks: The lock service.
     ///   - caches: The cache service, usually created with the same lock service.
     public convenience init(locks: LockService, caches: CacheService) {
-        self.init(locks: locks, caches: caches, loadLocks: locks)
+        self.init(locks: locks, caches: caches, cacheLocks: locks)
     }
 
     /// Joins services whose caches may have a lock service of their own, which accepts more servers.
@@ -69,14 +69,14 @@ public final class HoldfastService: Sendable {
     package init(
         locks: LockService,
         caches: CacheService,
-        loadLocks: LockService,
+        cacheLocks: LockService,
         hasSecondStore: Bool = false,
         logsFailures: Bool = true
     ) {
         self.hasSecondStore = hasSecondStore
         self.locks = locks
         self.caches = caches
-        self.loadLocks = loadLocks
+        self.cacheLocks = cacheLocks
         caches.state.withLock { $0.otherLocks = locks }
         locks.logFailures(logsFailures ? .all : .off)
         caches.logsFailures.store(logsFailures && caches.observer?.logSink == nil, ordering: .relaxed)
@@ -201,7 +201,7 @@ public final class HoldfastService: Sendable {
     private func firstFailure() async -> LockError? {
         guard !self.hasEnded else { return nil }
         do {
-            _ = try await self.loadLocks.status(of: LockService.probeResource)
+            _ = try await self.cacheLocks.status(of: LockService.probeResource)
             return nil
         } catch {
             return error as? LockError ?? LockError(.storeRefused, "\(error)")
@@ -226,11 +226,11 @@ public final class HoldfastService: Sendable {
 
     private func work() async throws {
         var parts: [@Sendable () async throws -> Void] = [
-            { try await self.caches.work() }, { try await self.loadLocks.runUntilStopped(endingIf: self.failStart) },
+            { try await self.caches.work() }, { try await self.cacheLocks.runUntilStopped(endingIf: self.failStart) },
             { await self.jobs.run(endingIf: self.refuseStart) },
         ]
         // Each call of these locks throws the error that has ended them.
-        if self.locks !== self.loadLocks {
+        if self.locks !== self.cacheLocks {
             parts.append { try? await self.locks.runUntilStopped { _ in !self.state.withLock { $0.hasStarted } } }
         }
         let cachesStopped = Wakeup()
@@ -247,9 +247,9 @@ public final class HoldfastService: Sendable {
                 self.jobs.hasEnded
             }
             await self.drainCaches(until: cachesStopped)
-            let checks = [self.locks, self.loadLocks].map { $0.releaseCheck() }
+            let checks = [self.locks, self.cacheLocks].map { $0.releaseCheck() }
             self.locks.stop()
-            self.loadLocks.stop()
+            self.cacheLocks.stop()
             await self.waitBriefly {
                 self.state.withLock { $0.endedParts == parts.count } && checks.allSatisfy { $0() }
             }

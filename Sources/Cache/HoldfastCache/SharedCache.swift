@@ -191,8 +191,12 @@ extension CacheService {
         }
         guard codec.id > 0 else { throw CacheError(.invalidArgument, "a codec's id must be 1 to 255") }
         var configuration = CacheConfiguration<Key, Value>()
+        configuration.guardsLoadsWithLocks = self.configuration.guardsLoadsWithLocks
         configure(&configuration)
         try configuration.validate()
+        guard !configuration.guardsLoadsWithLocks || self.locks != nil else {
+            throw CacheError(.invalidArgument, "guardsLoadsWithLocks needs a lock service; pass locks: to CacheService")
+        }
         try Self.check(name)
         let tierClient = TierClient(name, configuration: configuration, codec: codec, tier: tier, service: self)
         let memory = Cache(name: name, configuration: configuration, service: self, tierClient: tierClient)

@@ -59,14 +59,13 @@ public final class FileCacheTier: CacheTier {
     /// Counts its keys for operators.
     public var traits: TierTraits {
         var traits = TierTraits(server: self) { server in
-            server.isLockStore = true
             server.counter = self
             server.trimmer = self
         }
         traits.durability = self
         return traits
     }
-    /// `true`: one process loads a key for all, also without a lock service.
+    /// `true`: the tier lets one process load a key for all.
     public var keepsLoadLocks: Bool { true }
     /// Identifies this machine since its last boot.
     public let keyspace: String

@@ -44,7 +44,7 @@ public final class HazelcastTier: CacheTier, CountingTier {
     public var keyspace: String { "hazelcast/\(self.configuration.cluster)/\(self.configuration.map)" }
     /// The timeout of a round trip.
     public var timeout: Duration? { self.configuration.timeout }
-    /// `true`: one process loads a key for all, also without a lock service.
+    /// `true`: the tier lets one process load a key for all.
     public var keepsLoadLocks: Bool { true }
     /// Two seconds, because the times of the write and of the read are whole seconds.
     public var timeUncertainty: Duration { .seconds(2) }

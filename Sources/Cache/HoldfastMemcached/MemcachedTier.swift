@@ -62,7 +62,7 @@ public final class MemcachedTier: CacheTier {
     public var traits: TierTraits { TierTraits(counting: self) }
     /// The timeout of the connections.
     public var timeout: Duration? { self.client.configuration.timeout }
-    /// `true`: one process loads a key for all, also without a lock service.
+    /// `true`: the tier lets one process load a key for all.
     public var keepsLoadLocks: Bool { true }
     /// Two seconds, because the times of the write and of the read are whole seconds.
     public var timeUncertainty: Duration { .seconds(2) }

@@ -33,7 +33,7 @@ public final class NATSCacheTier: CacheTier, CountingTier {
     public var keyspace: String { "nats/\(self.configuration.bucket)" }
     /// The timeout of a round trip.
     public var timeout: Duration? { self.configuration.timeout }
-    /// `true`: one process loads a key for all, also without a lock service.
+    /// `true`: the tier lets one process load a key for all.
     public var keepsLoadLocks: Bool { true }
 
     /// Creates a tier without connecting yet.

@@ -50,10 +50,10 @@ extension TierOperator {
         let lock: EntryExplanation.Lock
         do {
             var status = try await inspector.lockInTier(of: found.key)
-            if status?.isFree != false, let locks = self.locks {
+            if status.isFree, let locks = self.locks {
                 status = try await locks.status(of: Resource(loadOf: found.key, in: cache))
             }
-            lock = status.map { .seen($0) } ?? .unknown("the locks are in another store")
+            lock = .seen(status)
         } catch let error as LockError {
             lock = .unknown(error.message)
         }

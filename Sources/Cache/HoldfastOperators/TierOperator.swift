@@ -94,6 +94,14 @@ package final class TierOperator: Sendable {
         }
     }
 
+    /// Returns the claims of loads as the locks that they stand for.
+    ///
+    /// - Throws: ``CacheError`` if the tier is unavailable.
+    package func claims() async throws -> [ResourceStatus] {
+        guard try await self.tier.traits.servers.first?.counter?.exists() ?? true else { return [] }
+        return try await ClaimLocator(tier: self.tier).allClaims()
+    }
+
     /// Tells other operators of the failures of a server's clients, if there are any and the tier is set up.
     package func share(_ report: ProcessReport) async throws {
         guard report.hasLockFailures, try await self.status().exists else { return }
@@ -156,6 +164,16 @@ package final class TierOperator: Sendable {
         if let summary = try await self.overview().cache(named: cache) { return summary }
         _ = try await self.open(cache)
         return CacheSummary(name: cache)
+    }
+
+    /// Returns the names of the caches that a short search finds in the tier or that processes report, sorted.
+    package func namesOfSharedCaches() async -> [String] {
+        var census = TierCensus(of: nil, in: self.tier)
+        let end = self.clock.now.after(Self.searchTime)
+        while !census.isComplete, self.clock.now < end, (try? await census.countPage()) != nil {}
+        let stored = census.counts.keys.map { String(decoding: $0, as: UTF8.self) }
+        let reported = ((try? await self.exchange?.reports()) ?? []).flatMap(\.caches).filter(\.shared).map(\.name)
+        return Set(stored + reported).filter { (try? CacheService.check($0)) != nil }.sorted()
     }
 
     /// Returns the memory of each server of the tier that tells it.

@@ -8,7 +8,7 @@ import HoldfastPostgresClient
 import HoldfastSupport
 
 /// The claims of loads in the rows of `cache_entries`; see `claims.sql`.
-struct EntryClaims: ClaimStore {
+struct EntryClaims: TierClaimStore {
     /// A row of `cache_claim_v3`.
     private struct Reply {
         private let fields: [String]
@@ -36,12 +36,16 @@ struct EntryClaims: ClaimStore {
     }
 
     let signals: ClaimSignals
+    private let tier: KeyValueTier
     private let table: EntryTable
+    private let sweeper: EntrySweeper
     private let pool: PostgresPool
     private let commands: WriteBatcher
 
-    init(of table: EntryTable, in pool: PostgresPool) {
+    init(of tier: KeyValueTier, table: EntryTable, sweeper: EntrySweeper, in pool: PostgresPool) {
+        self.tier = tier
         self.table = table
+        self.sweeper = sweeper
         self.pool = pool
         self.signals = ClaimSignals(in: pool)
         let commands = BlockedRows.Commands(of: CacheSchema.script, trial: "holdfast.cache_claim_v3($1)") { command in
@@ -61,6 +65,8 @@ struct EntryClaims: ClaimStore {
     }
 
     var endOfClaim: ClaimSignal { self.signals.areArriving ? .signalOfStore : .none }
+
+    var isClaimedByReads: Bool { true }
 
     func subscribe(_ event: Wakeup) -> SignalSubscription { self.signals.subscribe(event) }
 
@@ -102,7 +108,13 @@ struct EntryClaims: ClaimStore {
         return []
     }
 
-    func claimedKeys() async throws -> [ClaimedKey]? {
+    /// The server ends a claim with each write of its entry.
+    func write(_ writes: [TierWrite], in namespace: String) async throws -> [ClaimedWriteReply] {
+        defer { self.sweeper.count(writes, in: namespace) }
+        return try await self.tier.write(writes, in: namespace).map { ClaimedWriteReply($0) }
+    }
+
+    func claimedKeys() async throws -> [ClaimedKey] {
         var claimed: [ClaimedKey] = []
         for names in try await EntryInventory(pool: self.pool).claimedItems().chunked(by: CacheLimits.maximumBatch) {
             for (name, reply) in zip(names, try await self.send(names.map { "\($0)\tstatus" })) {

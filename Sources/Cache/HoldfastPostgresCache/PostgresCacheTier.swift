@@ -52,15 +52,13 @@ public final class PostgresCacheTier: CacheTier, CountingTier, ClaimingTier, Tag
         traits.durability = self
         return traits
     }
-    package var claims: (any ClaimStore)? { self.pool.hasCacheVersion3 ? self.entryClaims : nil }
+    package var claims: (any TierClaimStore)? { self.pool.hasCacheVersion3 ? self.entryClaims : nil }
     /// The schema.
     public var keyspace: String { "postgres/\(self.pool.settings.schema)" }
     /// The timeout of a round trip.
     public var timeout: Duration? { self.pool.settings.timeout }
-    /// `true`: one process loads a key for all, also without a lock service.
+    /// `true`: the tier lets one process load a key for all.
     public var keepsLoadLocks: Bool { true }
-
-    package func replacesLocks(of store: StoreCapabilities) -> Bool { store.commitsEachGrant == true }
 
     /// Creates a tier without connecting yet.
     ///
@@ -73,8 +71,8 @@ public final class PostgresCacheTier: CacheTier, CountingTier, ClaimingTier, Tag
         pool.serve(CacheSchema.script)
         self.table = table
         self.values = ValueTable(in: pool)
-        self.entryClaims = EntryClaims(of: table, in: pool)
         self.sweeper = EntrySweeper(of: self.tier, table: table, in: pool)
+        self.entryClaims = EntryClaims(of: self.tier, table: table, sweeper: self.sweeper, in: pool)
     }
 
     /// Returns one statement that creates the tables and functions of caches unless they exist, for a migration.
@@ -142,15 +140,13 @@ public final class PostgresCacheTier: CacheTier, CountingTier, ClaimingTier, Tag
         return reading
     }
 
-    /// The server ends a claim with each write of its entry.
-    package func writeEndingClaims(_ writes: [TierWrite], in namespace: String) async throws -> [ClaimedWriteReply] {
-        try await self.write(writes, in: namespace).map { ClaimedWriteReply($0) }
+    package func claimedKeys() async throws -> [ClaimedKey] {
+        self.pool.hasCacheVersion3 ? try await self.entryClaims.claimedKeys() : []
     }
 
     /// Writes entries, after reading them unless a load has just done so.
     public func write(_ writes: [TierWrite], in namespace: String) async throws -> [TierWriteReply] {
-        defer { self.sweeper.count(writes, in: namespace) }
-        return try await self.tier.write(writes, in: namespace)
+        try await self.entryClaims.write(writes, in: namespace).map(\.write)
     }
 
     /// Replaces entries by tombstones.

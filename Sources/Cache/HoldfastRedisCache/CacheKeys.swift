@@ -10,7 +10,8 @@ import HoldfastSupport
 /// `%25`, `%7B` and `%7D`. Therefore two namespaces never share a key or a prefix of keys, and a cluster hashes each
 /// key as a whole, unless the key of the user contains a hash tag.
 ///
-/// Generations and claims are stored at `<prefix>{<namespace>}:…`. They are all in one slot and never collide with entries.
+/// Generations and claims are stored at `<prefix>{<namespace>}:…`, and never collide with entries. In a cluster, a claim
+/// is at `<prefix>{<tag>}:c:<namespace>:<key>` instead, where the tag puts it into the slot of its entry.
 struct CacheKeys: Sendable {
     /// The prefix of the keys of all entries.
     var start: String { self.prefix + self.namespace + ":" }
@@ -20,14 +21,14 @@ struct CacheKeys: Sendable {
     var index: String { self.shared("g") }
     /// The key of the invalidated tags, sorted by their generations.
     var invalidatedTags: String { self.shared("q") }
-    /// The prefix of the keys of all claims.
-    var claims: String { self.shared("c:") }
     private let prefix: String
     /// The namespace with its escapes.
     private let namespace: String
+    private let isInCluster: Bool
 
-    init(prefix: String, namespace: String) {
+    init(prefix: String, namespace: String, isInCluster: Bool = false) {
         self.prefix = prefix
+        self.isInCluster = isInCluster
         self.namespace = namespace.utf8.contains { ":%{}".utf8.contains($0) } ? Self.escaped(namespace) : namespace
     }
 
@@ -51,8 +52,16 @@ struct CacheKeys: Sendable {
     /// Returns the key of an entry on the server.
     func entry(_ key: String) -> String { self.start + key }
 
+    /// Returns the key of the claim of a load.
+    func claim(_ key: String) -> String { self.beside(key, as: "c") }
+
     /// Returns the key with the outcome of the last claim that has dismissed its waiters.
-    func outcome(_ key: String) -> String { self.shared("o:" + key) }
+    func outcome(_ key: String) -> String { self.beside(key, as: "o") }
+
+    private func beside(_ key: String, as kind: String) -> String {
+        guard self.isInCluster else { return self.shared("\(kind):\(key)") }
+        return "\(self.prefix){\(RedisSlot(of: self.entry(key)).tag)}:\(kind):\(self.namespace):\(key)"
+    }
 
     /// Returns the keys of the generation of a tag and of its group in the index.
     func tag(_ tag: String) -> [String] {
@@ -80,13 +89,17 @@ struct CacheKeys: Sendable {
     static func globOfClaims(prefix: String) -> String { Self.literal(prefix) + "{*}:c:*" }
 
     /// Returns what a key on the server claims, or `nil` if it is no claim.
-    static func claim(in bytes: [UInt8], prefix: String) -> (namespace: String, key: String)? {
-        let name = bytes.dropFirst(prefix.utf8.count + 1).prefix { $0 != UInt8(ascii: "}") }
-        guard let namespace = PercentEncoding.decode(Substring(decoding: name, as: UTF8.self)) else { return nil }
-        let start = Array(CacheKeys(prefix: prefix, namespace: namespace).claims.utf8)
-        guard bytes.starts(with: start), let key = String(validating: bytes[start.count...], as: UTF8.self) else {
-            return nil
-        }
+    static func claim(in bytes: [UInt8], prefix: String, isInCluster: Bool) -> (namespace: String, key: String)? {
+        let tag = bytes.dropFirst(prefix.utf8.count + 1).prefix { $0 != UInt8(ascii: "}") }
+        var rest = bytes.dropFirst(tag.endIndex + "}:c:".utf8.count)
+        let name = isInCluster ? rest.prefix { $0 != UInt8(ascii: ":") } : tag
+        if isInCluster { rest = rest.dropFirst(name.count + 1) }
+        guard let namespace = PercentEncoding.decode(Substring(decoding: name, as: UTF8.self)),
+            let key = String(validating: rest, as: UTF8.self),
+            CacheKeys(prefix: prefix, namespace: namespace, isInCluster: isInCluster).claim(key).utf8.elementsEqual(
+                bytes
+            )
+        else { return nil }
         return (namespace, key)
     }
 

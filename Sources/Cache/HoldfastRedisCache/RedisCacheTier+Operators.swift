@@ -159,7 +159,12 @@ extension RedisCacheTier: CountingTier {
         }
     }
 
-    private func masters() async throws(LockError) -> [RedisMaster] {
+    /// Returns the address of the master with the generations of a namespace; `nil` if it is not known.
+    package func masterOfGenerations(in namespace: String) -> String? {
+        self.connection.access.knownMaster(of: self.keys(namespace).generations)?.displayAddress
+    }
+
+    func masters() async throws(LockError) -> [RedisMaster] {
         switch self.connection.access.servers {
         case .one(let master): [master]
         case .cluster(let cluster): try await cluster.masters()

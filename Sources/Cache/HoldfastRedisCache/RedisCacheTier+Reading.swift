@@ -21,9 +21,9 @@ extension RedisCacheTier {
     /// compares the current generation with the one of the last read. If it is the same, it did not change between the
     /// reads. If it differs, or at the first read, the tier reads the entries again, which takes another round trip.
     ///
-    /// A load takes another round trip to reserve a key that is about to expire, or that is missing unless its lock is
-    /// on the same server. The first read of a
-    /// namespace takes two more to write its generations, as does one read a day and the first one after their loss.
+    /// A load takes another round trip to reserve a key that is about to expire, or that is missing and is not claimed by
+    /// the read. The first read of a namespace takes two more to write its generations, as does one read a day and the
+    /// first one after their loss.
     ///
     /// - Parameters:
     ///   - keys: The keys.
@@ -40,17 +40,8 @@ extension RedisCacheTier {
         let names = self.keys(namespace)
         let entries = keys.map { names.entry($0) }
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
-            var found: Found
-            var claiming: RedisClaims.Reading?
-            if let claimant = purpose.claimant {
-                claiming = try await RedisClaims(tier: self).read(keys, for: claimant)
-            }
-            if let claiming, claiming.hasWholeValues {
-                let record = try Self.generationRecord(claiming.generations)
-                found = Found(record: record, values: claiming.values[...], time: claiming.time)
-            } else {
-                found = try await self.fetch(entries, names: names, for: purpose)
-            }
+            var found = try await self.fetchOrClaim(keys, names: names, for: purpose)
+            var claims = found.claims
             // Other users of the tier, such as a store of sessions, cannot load their values again, and keep them.
             let isCache = purpose != .storage && purpose != .lastingStorage
             var minimum =
@@ -67,7 +58,8 @@ extension RedisCacheTier {
                     ]
                 )
                 // The generations must not be newer than the entries.
-                if !entries.isEmpty { found = try await self.fetch(entries, names: names, for: purpose) }
+                if !keys.isEmpty { found = try await self.fetch(keys, names: names, for: purpose) }
+                claims.merge(found.claims) { $1 }
                 found.record = try Self.generationRecord(reply)
             }
             if isCache {
@@ -78,7 +70,7 @@ extension RedisCacheTier {
             if purpose != .inspection { self.remember(found.record.marks.current, of: names, isCache: isCache) }
             let values = try await self.entries(in: found, at: entries, for: purpose, minimum: minimum)
             var reading = found.record.reading(values, minimum: minimum)
-            reading.claims = claiming?.replies(for: keys) ?? [:]
+            reading.claims = claims
             return reading
         }
     }
@@ -97,6 +89,26 @@ extension RedisCacheTier {
         let values: ArraySlice<RedisReply>
         /// The server's clock, in µs.
         let time: UInt64
+        /// Who has the claims of the keys without an entry.
+        var claims: [String: ClaimReply] = [:]
+    }
+
+    /// Reads as ``fetch(_:names:for:)`` does, and claims the keys without an entry if the purpose has a claimant.
+    private func fetchOrClaim(_ keys: [String], names: CacheKeys, for purpose: TierReadPurpose)
+        async throws(LockError) -> Found
+    {
+        guard let claimant = purpose.claimant, !self.isCluster,
+            let reading = try await RedisClaims(tier: self).read(keys, for: claimant)
+        else { return try await self.fetch(keys, names: names, for: purpose) }
+        var found: Found
+        if reading.hasWholeValues {
+            let record = try Self.generationRecord(reading.generations)
+            found = Found(record: record, values: reading.values[...], time: reading.time)
+        } else {
+            found = try await self.fetch(keys, names: names, for: purpose)
+        }
+        found.claims = reading.replies(for: keys)
+        return found
     }
 
     private func fetch(_ keys: [String], names: CacheKeys, for purpose: TierReadPurpose) async throws(LockError)
@@ -104,9 +116,9 @@ extension RedisCacheTier {
     {
         let end = CacheRecord.longestHead + (purpose == .versions ? Envelope.generationEnd - 1 : Self.maximumPayload)
         guard case .one(let master) = self.connection.access.servers else {
-            return try await self.fetchFromCluster(keys, upTo: end, names: names)
+            return try await self.fetchFromCluster(keys, upTo: end, names: names, claimant: purpose.claimant)
         }
-        let commands = [["GET", names.generations]] + keys.map { Self.get($0, upTo: end) } + [["TIME"]]
+        let commands = [["GET", names.generations]] + keys.map { Self.get(names.entry($0), upTo: end) } + [["TIME"]]
         let replies = try await self.client.read(on: master, commands, isConfirmed: purpose == .confirmation)
         guard replies.count == keys.count + 2 else { throw CacheFailure.unreadable }
         let time = try Self.time(replies[keys.count + 1])
@@ -120,24 +132,48 @@ extension RedisCacheTier {
         case entry(String)
     }
 
-    private func fetchFromCluster(_ keys: [String], upTo end: Int, names: CacheKeys) async throws(LockError) -> Found {
+    /// The reply to a ``Question``, and who has the claim of an entry.
+    private struct Answer: Sendable {
+        let reply: RedisReply
+        var claim: ClaimReply?
+    }
+
+    private func fetchFromCluster(_ keys: [String], upTo end: Int, names: CacheKeys, claimant: Claimant?)
+        async throws(LockError) -> Found
+    {
         let namespace = Array(names.generations.utf8)
         let before = self.seen.withLock { $0[namespace]?.generation }
         // Use one clock for all ages, that of the node with the generations. The clocks of a cluster agree within about
         // a second.
         let questions = [Question.time, .generations] + (before == nil ? [] : keys.map { .entry($0) })
-        let replies = try await self.client.atOnce(questions) { question throws(LockError) in
+        let answers = try await self.client.atOnce(questions) { question throws(LockError) in
             switch question {
-            case .time: try await self.client.run(["TIME"], on: .slot(names.slot))
-            case .generations: try await self.readGenerations(at: names.generations)
-            case .entry(let key): try await self.get(key, upTo: end)
+            case .time: Answer(reply: try await self.client.run(["TIME"], on: .slot(names.slot)))
+            case .generations: Answer(reply: try await self.readGenerations(at: names.generations))
+            case .entry(let key): try await self.get(key, upTo: end, names: names, claimant: claimant)
             }
         }
-        let time = try Self.time(replies[0])
-        let record = try Self.generationRecord(replies[1])
-        if before == record.marks.current { return Found(record: record, values: replies.dropFirst(2), time: time) }
-        let again = try await self.client.atOnce(keys) { key throws(LockError) in try await self.get(key, upTo: end) }
-        return Found(record: record, values: again[...], time: time)
+        let record = try Self.generationRecord(answers[1].reply)
+        var values = answers.dropFirst(2).map(\.reply)
+        if before != record.marks.current {
+            values = try await self.client.atOnce(keys) { key throws(LockError) in
+                try await self.get(names.entry(key), upTo: end)
+            }
+        }
+        var found = Found(record: record, values: values[...], time: try Self.time(answers[0].reply))
+        for (key, answer) in zip(keys, answers.dropFirst(2)) { found.claims[key] = answer.claim }
+        return found
+    }
+
+    /// Reads an entry in a cluster, and claims its key if there is a claimant and no entry.
+    private func get(_ key: String, upTo end: Int, names: CacheKeys, claimant: Claimant?) async throws(LockError)
+        -> Answer
+    {
+        var reading: RedisClaims.Reading?
+        if let claimant { reading = try await RedisClaims(tier: self).read([key], for: claimant) }
+        let claim = reading?.replies(for: [key])[key]
+        if let reading, reading.hasWholeValues { return Answer(reply: reading.values[0], claim: claim) }
+        return Answer(reply: try await self.get(names.entry(key), upTo: end), claim: claim)
     }
 
     /// Parses the server's clock, in µs.
@@ -290,11 +326,7 @@ extension RedisCacheTier {
             throw CacheError(.invalidArgument, "the cursor is not a position in the list of keys of the redis tier")
         }
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
-            let masters: [RedisMaster] =
-                switch self.connection.access.servers {
-                case .one(let master): [master]
-                case .cluster(let cluster): try await cluster.masters()
-                }
+            let masters = try await self.masters()
             // The cluster may have fewer masters than before.
             guard number < masters.count else { return ([], nil) }
             let scan = ["SCAN", String(position), "MATCH", glob, "COUNT", String(Self.keysPerScan)]

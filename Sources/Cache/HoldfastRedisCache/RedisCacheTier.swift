@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCache
-package import HoldfastCore
+import HoldfastCore
 public import HoldfastRedisClient
 import Synchronization
 
@@ -17,8 +17,8 @@ import Synchronization
 /// the call has ended: the server refuses one that is late, and the call lasts until then, also if it is cancelled.
 ///
 /// **Round trips.** A read costs one, and one more if the entry has tags. The read of a missing key also claims
-/// it, so a load adds only the write, and one more for a stale or invalidated entry. It adds five on a cluster, with
-/// several servers, behind a proxy or another tier, or with locks on another server or database.
+/// it, so a load adds only the write, and one more for a stale or invalidated entry. Behind a proxy or a tier of your
+/// own, a load adds three.
 ///
 /// **Late commands.** The server refuses a change that arrives more than 500 ms late, and a call that still waits sends
 /// it again with twice that time. This relies on the server's clock not being set back meanwhile. A `set` or `update`
@@ -26,8 +26,8 @@ import Synchronization
 ///
 /// **Eviction.** The server may evict any key, under any policy. This costs loads, and never makes a removed or
 /// invalidated value valid again: lost generations are replaced by higher ones, and a loaded value is stored only while
-/// its key has the version that the load has read. A lock service refuses such a server, so leave out `locks:`;
-/// the tier then keeps the locks of loads.
+/// its key has the version that the load has read. A lock service refuses such a server, but the tier keeps the
+/// locks of loads itself.
 ///
 /// **A full server** that evicts nothing refuses new values. Removals, expiries and invalidations work, and a value that
 /// could not be replaced is removed.
@@ -118,7 +118,6 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
             server.counter = self
             server.gauge = self
             server.trimmer = self
-            server.isLockStore = true
         }
         traits.readsVersions = true
         traits.claims = self
@@ -128,17 +127,19 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
         return traits
     }
 
-    /// Whether a service without a lock service keeps the locks of its loads in this tier; `true` unless it was set.
+    /// Whether the tier keeps the locks of loads; `true` unless it was set.
     public let keepsLoadLocks: Bool
 
-    package var claims: (any ClaimStore)? { self.hasAllKeys.load(ordering: .relaxed) ? self.visibleClaims : nil }
-    package var visibleClaims: (any ClaimStore)? { RedisClaims(tier: self) }
-
-    package func replacesLocks(of store: StoreCapabilities) -> Bool {
-        store.serverDigest == self.connection.configuration.serverDigest
+    package var claims: (any TierClaimStore)? {
+        self.isCluster || self.hasAllKeys.load(ordering: .relaxed) ? self.visibleClaims : nil
     }
+    package var visibleClaims: (any TierClaimStore)? { RedisClaims(tier: self) }
 
-    /// Whether a load has found that one script can reach an entry and its claim.
+    package func claimedKeys() async throws -> [ClaimedKey] { try await RedisClaims(tier: self).claimedKeys() }
+
+    var isCluster: Bool { self.connection.configuration.cluster != nil }
+
+    /// Whether a load has found that one script can reach all keys, which it cannot behind some proxies.
     private let hasAllKeys = Atomic(false)
     let losses: LossDetector
     /// When this tier has changed the keys of entries and generations, which a replica must have.
@@ -172,15 +173,15 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
         try self.init(connection, prefix: prefix, keepsLoadLocks: nil)
     }
 
-    /// Creates a tier, and says whether one process loads a key for all in a service without a lock service.
+    /// Creates a tier, and says whether it keeps the locks of loads.
     ///
     /// The tier's own locks work on a server that evicts keys, because a lost lock only costs another load.
     ///
     /// - Parameters:
     ///   - connection: The connections.
     ///   - prefix: The prefix of all keys; `nil` for keys as for ``init(_:)``.
-    ///   - keepsLoadLocks: Whether the tier keeps the locks of a service that has no lock service; `nil` means
-    ///     that it does.
+    ///   - keepsLoadLocks: Whether the tier keeps the locks of loads; `nil` means that it does. Otherwise the lock
+    ///     service guards the loads, or each process loads for itself.
     /// - Throws: `CacheError` with code `invalidArgument` if the prefix is invalid.
     public init(_ connection: RedisCacheConnection, prefix: String? = nil, keepsLoadLocks: Bool?) throws(CacheError) {
         let prefix = prefix ?? connection.prefix + Self.defaultPrefix
@@ -222,7 +223,9 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
 
     var client: RedisClient { self.connection.client }
 
-    func keys(_ namespace: String) -> CacheKeys { CacheKeys(prefix: self.prefix, namespace: namespace) }
+    func keys(_ namespace: String) -> CacheKeys {
+        CacheKeys(prefix: self.prefix, namespace: namespace, isInCluster: self.isCluster)
+    }
 
     /// Checks once whether the server accepts commands, and returns; see ``CacheTier/run()``.
     ///
@@ -253,11 +256,8 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
         try await self.write(writes, in: namespace, endsClaims: false).map(\.write)
     }
 
-    package func writeEndingClaims(_ writes: [TierWrite], in namespace: String) async throws -> [ClaimedWriteReply] {
-        try await self.write(writes, in: namespace, endsClaims: true)
-    }
-
-    private func write(_ writes: [TierWrite], in namespace: String, endsClaims: Bool) async throws
+    /// Writes entries; with `endsClaims`, each write ends the claim that has its token.
+    func write(_ writes: [TierWrite], in namespace: String, endsClaims: Bool) async throws
         -> [ClaimedWriteReply]
     {
         try CacheLimits.check(writes.map(\.key), in: namespace)
@@ -305,7 +305,7 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
             try await self.send(step) { encoder, isKnown, window in
                 CacheScripts.write.begin(&encoder, keys: endsClaim ? 2 : 1, arguments: 11, isKnown: isKnown)
                 encoder.part(key)
-                if endsClaim { encoder.part(names.claims, then: write.key) }
+                if endsClaim { encoder.part(names.claim(write.key)) }
                 encoder.part(condition)
                 encoder.part(token)
                 encoder.part(ttl)

@@ -6,10 +6,10 @@ import HoldfastCore
 import HoldfastRedisClient
 import HoldfastSupport
 
-/// The claims of loads on a server that has all keys: the read of a key takes one, and the write of its value ends it.
+/// The claims of loads beside their entries: the read of a key takes one, and the write of its value ends it.
 ///
-/// `claim.lua` describes the format.
-struct RedisClaims: ClaimStore {
+/// One script serves a batch of keys, and in a cluster one key. `claim.lua` describes the format.
+struct RedisClaims: TierClaimStore {
     /// The reply of `read-or-claim.lua`.
     struct Reading {
         /// The server's clock, in µs.
@@ -35,50 +35,86 @@ struct RedisClaims: ClaimStore {
 
     var endOfClaim: ClaimSignal { .messageOfHolder }
 
-    /// Reads entries, and claims the keys that have none.
-    func read(_ keys: [String], for claimant: Claimant) async throws(LockError) -> Reading {
+    var isClaimedByReads: Bool { true }
+
+    /// Reads entries, and claims the keys that have none; outside a cluster, it reads the generations too.
+    ///
+    /// - Parameters:
+    ///   - keys: The keys; one in a cluster.
+    ///   - claimant: Who gets the claims.
+    /// - Returns: The reading; `nil` while the slot of the key migrates.
+    func read(_ keys: [String], for claimant: Claimant) async throws(LockError) -> Reading? {
         let length = min(Self.longestValue, RedisCacheTier.maximumPayload / max(1, keys.count))
         var reading = try await self.readOrClaim(keys, for: claimant, length: length, insists: false)
-        for case .string(let bytes) in reading.values where bytes.count == length { reading.hasWholeValues = false }
+        for case .string(let bytes) in reading?.values ?? [] where bytes.count == length {
+            reading?.hasWholeValues = false
+        }
         return reading
     }
 
     func claim(_ requests: [ClaimRequest], for claimant: Claimant) async throws -> [ClaimReply] {
-        let reading = try await withCacheErrors(prefix: self.tier.prefix) { () async throws(LockError) in
-            try await self.readOrClaim(
-                requests.map(\.key),
-                for: claimant,
-                length: CacheRecord.longestHead,
-                insists: true
-            )
-        }
-        return requests.indices.map { index in
-            var version: UInt64?
-            if case .string(let head) = reading.values[index], CacheRecord(head)?.version == requests[index].seen {
-                version = requests[index].seen
+        try await self.inScripts(requests) { requests throws(LockError) in
+            let keys = requests.map(\.key)
+            guard
+                let reading = try await self.readOrClaim(
+                    keys,
+                    for: claimant,
+                    length: CacheRecord.longestHead,
+                    insists: true
+                )
+            else { return [.unknown(CacheError(.tierUnavailable, "the slot of the key moves to another node"))] }
+            return requests.indices.map { index in
+                var version: UInt64?
+                if case .string(let head) = reading.values[index], CacheRecord(head)?.version == requests[index].seen {
+                    version = requests[index].seen
+                }
+                return Self.reply(reading.claims[index], version: version) ?? .held(by: nil)
             }
-            return Self.reply(reading.claims[index], version: version) ?? .held(by: nil)
         }
     }
 
+    /// Passes all items to one script, or in a cluster each to its own, and returns the replies in order.
+    private func inScripts<Item: Sendable, Reply: Sendable>(
+        _ items: [Item],
+        run: @escaping @Sendable ([Item]) async throws(LockError) -> [Reply]
+    ) async throws -> [Reply] {
+        guard !items.isEmpty else { return [] }
+        let batches = self.tier.isCluster ? items.map { [$0] } : [items]
+        return try await withCacheErrors(prefix: self.tier.prefix) { () async throws(LockError) in
+            try await self.tier.client.atOnce(batches, send: run).flatMap(\.self)
+        }
+    }
+
+    /// Runs `read-or-claim.lua`; `nil` while the slot migrates, because no node runs a script that names a missing key.
     private func readOrClaim(_ keys: [String], for claimant: Claimant, length: Int, insists: Bool)
-        async throws(LockError) -> Reading
+        async throws(LockError) -> Reading?
     {
         let names = self.tier.keys(claimant.namespace)
         let minimum = self.tier.losses.minimum(in: claimant.namespace)
-        let answer = try await self.tier.client.send(to: .any) { encoder, isKnown in
-            CacheScripts.readOrClaim.begin(&encoder, keys: 1 + 2 * keys.count, arguments: 6, isKnown: isKnown)
-            encoder.part(names.generations)
-            for key in keys {
-                encoder.part(names.start, then: key)
-                encoder.part(names.claims, then: key)
+        let isCluster = self.tier.isCluster
+        let generations = insists || isCluster ? [] : [names.generations]
+        let destination: RedisClient.Destination =
+            isCluster ? .severalKeys(in: RedisSlot(of: names.entry(keys[0]))) : .any
+        let answer: RedisClient.Answer
+        do throws(LockError) {
+            answer = try await self.tier.client.send(to: destination) { encoder, isKnown in
+                let count = 2 * keys.count + generations.count
+                CacheScripts.readOrClaim.begin(&encoder, keys: count, arguments: 6, isKnown: isKnown)
+                for key in keys {
+                    encoder.part(names.start, then: key)
+                    encoder.part(names.claim(key))
+                }
+                for key in generations { encoder.part(key) }
+                encoder.part(Int64(length - 1))
+                encoder.part(claimant.reservation.millisecondsRoundedUp)
+                encoder.part(Int64(clamping: minimum))
+                encoder.part(claimant.json)
+                encoder.part(claimant.lease.millisecondsRoundedUp)
+                encoder.part(insists ? 1 : 0)
             }
-            encoder.part(Int64(length - 1))
-            encoder.part(claimant.reservation.millisecondsRoundedUp)
-            encoder.part(Int64(clamping: minimum))
-            encoder.part(claimant.json)
-            encoder.part(claimant.lease.millisecondsRoundedUp)
-            encoder.part(insists ? 1 : 0)
+        } catch {
+            guard isCluster, (error.underlying as? RedisErrorLine)?.isMigrating == true else { throw error }
+            return nil
         }
         guard let parts = answer.reply.elements, parts.count == 2 + 2 * keys.count, let time = parts[0].version else {
             throw CacheFailure.unreadable
@@ -101,22 +137,31 @@ struct RedisClaims: ClaimStore {
         _ = try await self.run(arguments, for: keys, in: claimant.namespace)
     }
 
+    func write(_ writes: [TierWrite], in namespace: String) async throws -> [ClaimedWriteReply] {
+        try await self.tier.write(writes, in: namespace, endsClaims: true)
+    }
+
     func end(_ keys: [String], for claimant: Claimant, with outcome: ClaimOutcome) async throws -> [String] {
         // The write of an entry has ended its claim.
         guard outcome != .stored else { return [] }
         let ttl = String(ClaimOutcome.timeToLive.millisecondsRoundedUp)
         let arguments = ["end", ttl, claimant.json, outcome.dismissesWaiters ? outcome.rawValue : ""]
-        let replies = try await self.run(arguments, for: keys, in: claimant.namespace)
+        let replies = try await self.run(arguments, for: keys, in: claimant.namespace) { names, key in
+            [names.claim(key), outcome.dismissesWaiters ? names.outcome(key) : names.claim(key)]
+        }
         return zip(keys, replies).compactMap { key, reply in reply == .integer(1) ? key : nil }
     }
 
-    func claimedKeys() async throws -> [ClaimedKey]? {
-        guard await self.tier.client.hasAllKeys() else { return nil }
+    func claimedKeys() async throws -> [ClaimedKey] {
+        let isCluster = self.tier.isCluster
+        if !isCluster, await !self.tier.client.hasAllKeys() { return [] }
         var claimed: [ClaimedKey] = []
         var cursor: String?
         repeat {
             let page = try await self.tier.scan(for: CacheKeys.globOfClaims(prefix: self.tier.prefix), after: cursor)
-            let found = page.keys.compactMap { CacheKeys.claim(in: $0, prefix: self.tier.prefix) }
+            let found = page.keys.compactMap {
+                CacheKeys.claim(in: $0, prefix: self.tier.prefix, isInCluster: isCluster)
+            }
             for (namespace, claims) in Dictionary(grouping: found, by: \.namespace) {
                 let keys = claims.map(\.key)
                 for case (let key, let holder?) in zip(
@@ -141,16 +186,21 @@ struct RedisClaims: ClaimStore {
     }
 
     func outcomes(of keys: [String], in namespace: String, within time: Duration) async throws -> [ClaimOutcome?] {
-        try await self.run(["outcome", String(time.millisecondsRoundedUp)], for: keys, in: namespace).map {
-            $0.text.flatMap(ClaimOutcome.init)
-        }
+        let arguments = ["outcome", String(time.millisecondsRoundedUp)]
+        let replies = try await self.run(arguments, for: keys, in: namespace) { [$0.outcome($1), $0.outcome($1)] }
+        return replies.map { $0.text.flatMap(ClaimOutcome.init) }
     }
 
-    /// Runs `claims.lua`.
-    private func run(_ arguments: [String], for keys: [String], in namespace: String) async throws -> [RedisReply] {
+    /// Runs `claims.lua`, with only the keys that it needs, so that it also runs while their slot migrates.
+    private func run(
+        _ arguments: [String],
+        for keys: [String],
+        in namespace: String,
+        naming pair: @escaping @Sendable (CacheKeys, String) -> [String] = { [$0.claim($1), $0.claim($1)] }
+    ) async throws -> [RedisReply] {
         let names = self.tier.keys(namespace)
-        return try await withCacheErrors(prefix: self.tier.prefix) { () async throws(LockError) in
-            let pairs = keys.flatMap { [names.claims + $0, names.outcome($0)] }
+        return try await self.inScripts(keys) { keys throws(LockError) in
+            let pairs = keys.flatMap { pair(names, $0) }
             let reply = try await self.tier.client.run(CacheScripts.claims, keys: pairs, arguments: arguments)
             guard let replies = reply.elements, replies.count == keys.count else { throw CacheFailure.unreadable }
             return replies

@@ -156,12 +156,20 @@ extension HoldfastService {
     /// scoped to `holdfast`, the provider of environment variables reads `HOLDFAST_STORE` and `HOLDFAST_CACHES_STORE`. The
     /// values count as secrets, because a URL can contain a password.
     ///
+    /// The optional key `caches.guardsLoadsWithLocks` (`HOLDFAST_CACHES_GUARDS_LOADS_WITH_LOCKS`) replaces that setting.
+    ///
     /// - Parameters:
     ///   - config: The reader.
     ///   - configuration: Settings and observers.
     /// - Throws: The reader's error when the key is missing; otherwise as ``init(url:configuration:)``.
     public convenience init(config: ConfigReader, configuration: HoldfastConfiguration = HoldfastConfiguration()) throws
     {
+        var configuration = configuration
+        let key: ConfigKey = "caches.guardsLoadsWithLocks"
+        // A text that is no Boolean must not count as a missing key.
+        if config.bool(forKey: key) != nil || config.string(forKey: key) != nil {
+            configuration.caches.guardsLoadsWithLocks = try config.requiredBool(forKey: key)
+        }
         try self.init(
             url: try config.requiredString(forKey: "store", isSecret: true),
             cachesURL: config.string(forKey: "caches.store", isSecret: true),

@@ -59,7 +59,7 @@ extension ServiceParts {
         let shared = try url.sharedTier()
         return ServiceParts(
             store: store,
-            loadStore: try url.lockStore(forLoads: true),
+            cacheLockStore: try url.lockStore(forCaches: true),
             tier: shared?.tier,
             bus: shared?.bus
         )

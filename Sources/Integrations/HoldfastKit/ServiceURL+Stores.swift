@@ -25,20 +25,20 @@ extension ServiceURL {
 
     /// Creates the store of the locks; several Redis servers are a Redlock.
     ///
-    /// For loads it is `nil` unless they need another store: one that accepts a Redis that evicts keys.
-    package func lockStore(forLoads: Bool = false) throws -> (any LockStore)? {
+    /// For caches it is `nil` unless they need another store: one that accepts a Redis that evicts keys.
+    package func lockStore(forCaches: Bool = false) throws -> (any LockStore)? {
         switch self {
         case .redis(let url) where RedisQuorumConfiguration.names(severalIn: url):
             var quorum = try RedisQuorumConfiguration(url: url)
-            if forLoads, quorum.servers.allSatisfy(\.allowsEviction) { return nil }
-            for index in quorum.servers.indices where forLoads { quorum.servers[index].allowsEviction = true }
+            if forCaches, quorum.servers.allSatisfy(\.allowsEviction) { return nil }
+            for index in quorum.servers.indices where forCaches { quorum.servers[index].allowsEviction = true }
             return try RedisQuorumLockStore(configuration: quorum)
         case .redis(let url):
             var server = try RedisConfiguration(url: url)
-            if forLoads, server.allowsEviction { return nil }
-            if forLoads { server.allowsEviction = true }
+            if forCaches, server.allowsEviction { return nil }
+            if forCaches { server.allowsEviction = true }
             return try RedisLockStore(configuration: server)
-        case _ where forLoads, .postgres, .zookeeper, .other: return nil
+        case _ where forCaches, .postgres, .zookeeper, .other: return nil
         case .memory: return MemoryStore()
         case .sqlite(let path): return SQLiteLockStore(path: path)
         case .directory(let path): return SQLiteLockStore(path: Self.lockFile(in: path))

@@ -8,20 +8,24 @@ package import HoldfastCore
 package struct ServiceParts {
     /// The store of the user's locks.
     let store: any LockStore
-    /// The store of the locks of loads, if it is another one.
+    /// The store of the locks that caches take, if it is another one.
     ///
-    /// A Redis that evicts keys is refused for the user's locks. It is good enough for those of loads, because a lost
-    /// lock only costs another load.
-    let loadStore: (any LockStore)?
+    /// A Redis that evicts keys is refused for the user's locks. It is good enough for those of caches, because
+    /// versions refuse the writes of a holder that has lost its lock.
+    let cacheLockStore: (any LockStore)?
     private(set) var tier: (any CacheTier)?
     private(set) var bus: (any CacheBus)?
     private(set) var hasSecondStore = false
     var clock: any LeaseClock = ContinuousClock()
 
-    package init(store: any LockStore, loadStore: (any LockStore)? = nil, tier: (any CacheTier)?, bus: (any CacheBus)?)
-    {
+    package init(
+        store: any LockStore,
+        cacheLockStore: (any LockStore)? = nil,
+        tier: (any CacheTier)?,
+        bus: (any CacheBus)?
+    ) {
         self.store = store
-        self.loadStore = loadStore
+        self.cacheLockStore = cacheLockStore
         self.tier = tier
         self.bus = bus
     }
@@ -32,7 +36,7 @@ package struct ServiceParts {
         self.clock = clock
     }
 
-    /// Takes the tier and the bus of another store; the lock store still guards the loads.
+    /// Takes the tier and the bus of another store.
     package mutating func keepCaches(in other: ServiceParts) {
         self.tier = other.tier
         self.bus = other.bus
@@ -55,20 +59,20 @@ extension HoldfastService {
             observer: configuration.lockObserver,
             clock: parts.clock
         )
-        let loadLocks =
-            try parts.loadStore.map { try LockService(store: $0, configuration: configuration.locks) } ?? locks
+        let cacheLocks =
+            try parts.cacheLockStore.map { try LockService(store: $0, configuration: configuration.locks) } ?? locks
         let caches = try CacheService(
             configuration: configuration.caches,
             tier: parts.tier,
             bus: parts.bus,
-            locks: loadLocks,
+            locks: cacheLocks,
             observer: configuration.cacheObserver,
             clock: parts.clock
         )
         self.init(
             locks: locks,
             caches: caches,
-            loadLocks: loadLocks,
+            cacheLocks: cacheLocks,
             hasSecondStore: parts.hasSecondStore,
             logsFailures: configuration.logsFailures
         )

@@ -99,16 +99,6 @@ public final class LockService: Sendable {
     /// The store, for commands that run a service of their own on it.
     package var store: any LockStore { (self.engine.store as? MeasuredStore)?.store ?? self.engine.store }
 
-    /// Returns a service for locks whose loss only repeats some work; `nil` if this one ends them soon enough.
-    ///
-    /// The locks of a dead process end about a lease later there, also in a ``SessionBasedStore``.
-    package func withShortSession(forLease lease: Duration) throws -> LockService? {
-        guard let store = try (self.store as? any SessionBasedStore)?.withShortSession(forLease: lease) else {
-            return nil
-        }
-        return try LockService(store: store, configuration: self.engine.configuration, observer: self.engine.observer)
-    }
-
     /// Throws the reason why the service has stopped, if it has.
     package func checkNotStopped() throws(LockError) { try self.engine.checkNotStopped() }
 

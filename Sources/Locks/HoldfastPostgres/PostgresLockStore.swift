@@ -74,7 +74,7 @@ public final class PostgresLockStore: LockStore {
         modes: Set(LockMode.Kind.allCases),
         converts: true,
         showsWaits: true
-    ).backdating.withTimesAsTokens.committingEachGrant
+    ).backdating.withTimesAsTokens
     /// The connections.
     public let pool: PostgresPool
 

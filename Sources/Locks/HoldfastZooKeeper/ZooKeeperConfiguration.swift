@@ -91,8 +91,6 @@ public struct ZooKeeperConfiguration: Sendable, Hashable {
     public var release: Release
     /// Whether stores of this process with the same servers, user and session timeout share one session.
     public var sharesSession: Bool
-    /// Whether a lost lock only repeats some work; see ``withShortSession(forLease:)``.
-    private var hasExpendableLocks = false
 
     /// The default port of ZooKeeper.
     public static let defaultPort = 2181
@@ -100,8 +98,6 @@ public struct ZooKeeperConfiguration: Sendable, Hashable {
     public static let defaultSessionTimeout: Duration = .seconds(30)
     /// The shortest session that is accepted in place of ``defaultSessionTimeout``.
     private static let shortestDefaultSession: Duration = .seconds(10)
-    /// The shortest session for expendable locks, below which a busy process would lose them.
-    private static let shortestExpendableSession: Duration = .seconds(2)
     /// The tick in the sample configuration of ZooKeeper's documentation.
     public static let usualTick: Duration = .seconds(2)
     /// The tick of servers whose configuration sets none (`ZooKeeperServer.DEFAULT_TICK_TIME`).
@@ -191,19 +187,6 @@ public struct ZooKeeperConfiguration: Sendable, Hashable {
         return max(Self.shortestDefaultSession, (self.tick ?? .zero) * LeaderContact.fewestTicks)
     }
 
-    /// Returns the settings for expendable locks that end about a lease after their process; `nil` if these do.
-    func withShortSession(forLease lease: Duration) -> ZooKeeperConfiguration? {
-        // The servers end a session up to a tick late, and raise its timeout to their minimum.
-        let timeout = max(lease * 4 / 5, Self.shortestExpendableSession)
-        guard timeout < self.sessionTimeout else { return nil }
-        var short = self
-        short.sessionTimeout = min(timeout, self.shortestSession)
-        // Nothing is reserved for the time in which the leader does not hear of the session.
-        short.tick = .milliseconds(1)
-        short.hasExpendableLocks = true
-        return short
-    }
-
     /// An upper bound for the tick of the servers.
     var slowestTick: Duration {
         let session = self.shortestSession
@@ -229,8 +212,7 @@ public struct ZooKeeperConfiguration: Sendable, Hashable {
             tick: self.slowestTick,
             credentials: credentials,
             usesCreatorACL: self.access == .creator,
-            group: self.sharesSession ? 0 : generator.next(),
-            hasExpendableLocks: self.hasExpendableLocks
+            group: self.sharesSession ? 0 : generator.next()
         )
     }
 }

@@ -224,12 +224,6 @@ public final class ZooKeeperLockStore: LockStore {
     }
 }
 
-extension ZooKeeperLockStore: SessionBasedStore {
-    package func withShortSession(forLease lease: Duration) throws -> (any LockStore)? {
-        try self.configuration.withShortSession(forLease: lease).map { try ZooKeeperLockStore(configuration: $0) }
-    }
-}
-
 extension ZooKeeperLockStore: ConnectingStore {
     package func awaitConnection(within limit: Duration) async throws {
         _ = try await self.session.connect(by: .now.advanced(by: min(limit, self.configuration.timeout)))

@@ -4,6 +4,7 @@ import Holdfast
 package import HoldfastCache
 package import HoldfastCore
 import HoldfastSystem
+package import Synchronization
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials
@@ -17,7 +18,7 @@ import Foundation
 /// The version of the entry is the number of writes. The comparison of tokens and the replacement of the file are one
 /// atomic step. The version is checked before that, which is enough under a lock: a writer with an old version also has
 /// an old token. Entries are never removed or invalidated.
-package struct DemoTier: CacheTier {
+package final class DemoTier: CacheTier {
     /// The content of the file.
     package struct Content: Sendable, Hashable {
         /// The number of writes.
@@ -38,6 +39,8 @@ package struct DemoTier: CacheTier {
 
     /// `file`.
     package let name = "file"
+    /// The fencing token of the present rebuild, which its loader hands to the file.
+    package let token = Atomic<UInt64>(0)
     private let file: FencedFile
     /// Called after each write, with whether the file accepted it.
     private let onWrite: @Sendable (_ token: UInt64, _ generation: Int64, _ isWritten: Bool) -> Void
@@ -103,27 +106,27 @@ package struct DemoTier: CacheTier {
     }
 
     private func write(_ write: TierWrite) async throws -> TierWriteReply {
+        let token = self.token.load(ordering: .relaxed)
         let present = try await self.content()
         let version = UInt64(present.generation)
         var generation = present.generation + 1
         if case .version(let seen) = write.condition {
             generation = Int64(seen) + 1
             guard seen == version else {
-                self.onWrite(write.token, generation, false)
+                self.onWrite(token, generation, false)
                 return .refused(version: version)
             }
         }
         let head = "\(generation) \(BootTime.now)\n"
         do {
-            let token = FencingToken(rawValue: write.token)
-            try await self.file.write(Data(head.utf8) + Data(write.payload), fencedBy: token)
+            try await self.file.write(Data(head.utf8) + Data(write.payload), fencedBy: FencingToken(rawValue: token))
         } catch let error as LockError where error.code == .fenced {
-            self.onWrite(write.token, generation, false)
+            self.onWrite(token, generation, false)
             return .refused(version: UInt64(try await self.content().generation))
         } catch let error as LockError {
             throw Self.failure(error)
         }
-        self.onWrite(write.token, generation, true)
+        self.onWrite(token, generation, true)
         return .written(version: UInt64(generation))
     }
 

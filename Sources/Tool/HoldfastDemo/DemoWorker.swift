@@ -6,6 +6,7 @@ import HoldfastConsole
 package import HoldfastCore
 import HoldfastSupport
 import HoldfastSystem
+import Synchronization
 
 /// One worker of the demo: serves requests from a shared cache, whose engine rebuilds a stale value under a lock.
 ///
@@ -133,6 +134,7 @@ package struct DemoWorker: Sendable {
         guard let token = context.fencingToken?.rawValue else {
             throw CommandFailure(ExitStatus.software, message: "a rebuild of the demo has no lock")
         }
+        tier.token.store(token, ordering: .relaxed)
         let started = ContinuousClock.now
         let generation = try await tier.content().generation + 1
         try self.write(.begin, generation: generation, token: token, value: leases.end(of: token))

@@ -132,7 +132,7 @@ package struct JobsCommand<Storage: StoreSource>: StoreCommand {
             if let name = self.dismiss { return try await self.dismiss(Resource(shown: name)) }
             if let name = self.cancel { return try await self.cancel(Resource(shown: name)) }
             if let name = self.forget { return try await self.forget(Resource(shown: name)) }
-            try await self.list()
+            try await PartialListing.printing(self.list)
         } catch let refusal as JobControl.Refusal {
             let status =
                 switch refusal.reason {

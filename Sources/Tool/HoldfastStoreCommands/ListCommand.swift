@@ -35,14 +35,13 @@ package struct ListCommand<Storage: StoreSource>: StoreCommand {
     package init() {}
 
     /// Lists the locks.
-    package func run() async throws {
+    package func run() async throws { try await PartialListing.printing(self.list) }
+
+    private func list() async throws {
         let pattern = ResourcePattern(shown: self.pattern)
         var statuses = try await self.storage.withExistingStore { service, _ in try await service.found(pattern) }
         if pattern.mayMatchLoads {
-            // With locks in ZooKeeper, a load has both a lock and a claim.
-            let locked = Set(statuses.map(\.resource))
-            let claims = try await self.storage.claims { try await $0.allClaims() }
-            statuses += claims.filter { pattern.matches($0.resource) && !locked.contains($0.resource) }
+            statuses.add(claims: try await self.storage.claims { try await $0.allClaims() }, matching: pattern)
         }
         statuses.sort { $0.resource < $1.resource }
         switch self.output.format {
@@ -52,6 +51,14 @@ package struct ListCommand<Storage: StoreSource>: StoreCommand {
             for line in StatusView.holders(statuses).lines(style: style) { try Output.line(line) }
         case .json, .jsonl: try self.output.writeJSON(statuses.map(StatusView.json))
         }
+    }
+}
+
+extension [ResourceStatus] {
+    /// Adds the claims of loads as locks, unless a process has the lock of the same key too, as version 0.6 can.
+    package mutating func add(claims: [ResourceStatus], matching pattern: ResourcePattern) {
+        let locked = Set(self.map(\.resource))
+        self += claims.filter { pattern.matches($0.resource) && !locked.contains($0.resource) }
     }
 }
 

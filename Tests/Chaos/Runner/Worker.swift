@@ -244,8 +244,12 @@ final class Worker: Sendable {
                 now: { order.now },
                 record: order.record
             )
+            var configuration = order.plan.service
+            // Redlock and ZooKeeper guard the loads, because their tier has no faults. Elsewhere the tier does.
+            let store = locks.capabilities
+            configuration.guardsLoadsWithLocks = store.name == StoreCapabilities.quorumName || store.name == "zookeeper"
             await CacheWorkload(order.plan, host: host, storage: order, seed: self.order.seed).run(
-                try CacheService(configuration: order.plan.service, tier: tier, bus: bus, locks: locks),
+                try CacheService(configuration: configuration, tier: tier, bus: bus, locks: locks),
                 journal: FileWriteJournal(directory: "\(order.directory)/writes-\(order.process)")
             )
         } catch {

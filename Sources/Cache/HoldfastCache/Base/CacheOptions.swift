@@ -40,11 +40,11 @@ public struct CacheOptions: Sendable, Hashable {
     public enum Coordination: Sendable, Hashable {
         /// The callers of this process.
         case process
-        /// The callers of all processes that share the tier, by a lock of the `LockService`.
+        /// The callers of all processes that share the tier.
         case distributed
     }
 
-    /// What a load does when the lock service does not respond.
+    /// What a load does when it cannot get its lock, because the tier or the lock service that keeps it fails.
     public enum LockOutage: Sendable, Hashable {
         /// Loads without the lock, once in each process.
         case proceedLocally
@@ -162,7 +162,7 @@ public struct CacheOptions: Sendable, Hashable {
     /// The keys that a batch has waited for are loaded in one batch again. A loader gets `context.stale` only if the
     /// tier still has that value, or is down.
     public var coordination = Coordination.distributed
-    /// What a load does when the lock service does not respond.
+    /// What a load does when it cannot get its lock, because the tier or the lock service that keeps it fails.
     public var lockOutage = LockOutage.proceedLocally
     /// Tags by which entries can be invalidated together.
     ///

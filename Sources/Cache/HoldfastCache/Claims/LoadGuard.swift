@@ -4,7 +4,7 @@ import Holdfast
 import HoldfastCore
 import Synchronization
 
-/// Decides which process loads the keys of one operation.
+/// Decides which process loads the keys of one operation, by claims in one ``ClaimStore``.
 ///
 /// The operation reads its keys, calls ``claim(_:)`` for those without a value, and loads its own. For the others it calls
 /// ``wait(for:)``, and begins again with the read. Each claim ends with a ``ClaimOutcome``.
@@ -15,8 +15,8 @@ final class LoadGuard: Sendable {
         case own(Grant, version: UInt64?)
         /// Another process.
         case elsewhere
-        /// Each process for itself: after the outcome of the load that it has waited for, or without claims.
-        case alone(after: ClaimOutcome?)
+        /// Each process for itself, after the outcome of the load that it has waited for.
+        case alone(after: ClaimOutcome)
         /// Unknown, because the store of the claims has failed.
         case unknown(any Error)
 
@@ -30,24 +30,35 @@ final class LoadGuard: Sendable {
     }
 
     private struct State {
-        var claims: (any Claims)?
-        /// When keys were first claimed, and whether one has waited since.
+        var store: (any ClaimStore)?
+        /// When keys were first claimed.
         var start: Int64?
-        var hasWaited = false
+        /// How often the operation has begun to wait.
+        var waits = 0
+        /// Whether a message has ended the last wait, and so that of the other processes too.
+        var wasTold = false
+        /// The timer of the next renewal.
+        var renewal: CacheTimers.ID?
         /// The claims that have ended and are not released yet.
         var ended: [String: ClaimOutcome] = [:]
         var isReleaseScheduled = false
     }
 
+    /// Without signals, a waiter polls after an eighth of the time that it has waited, within these limits.
+    private static let shortestPoll: Duration = .milliseconds(10)
+    private static let longestPoll: Duration = .milliseconds(250)
+    private static let longestCheck: Duration = .seconds(1)
+
     private let context: ClaimContext
+    private let claimant: Claimant
     private let state = Mutex(State())
 
     /// Creates the guard of an operation; `nil` if each process loads for itself.
-    static func make(for cache: any ErasedCache, options: CacheOptions, budget: TimeoutBudget) -> LoadGuard? {
-        guard let tierClient = cache.tierClient, options.coordination == .distributed,
-            let locator = cache.service.claims(forLease: tierClient.loadLease)
+    init?(for cache: any ErasedCache, options: CacheOptions, budget: TimeoutBudget) {
+        guard let tierClient = cache.tierClient, let locator = cache.service.claims,
+            options.coordination == .distributed, tierClient.hasLoadGuard
         else { return nil }
-        let context = ClaimContext(
+        self.context = ClaimContext(
             service: cache.service,
             tierClient: tierClient,
             locator: locator,
@@ -55,114 +66,201 @@ final class LoadGuard: Sendable {
             hardTimeout: options.hardTimeout,
             requiresClaim: options.lockOutage == .fail
         )
-        return LoadGuard(context)
+        self.claimant = Claimant(
+            id: RequestID(high: cache.service.random(), low: locator.owner.id.process.instance),
+            owner: locator.owner,
+            namespace: tierClient.namespace,
+            lease: tierClient.loadLease,
+            hardTimeout: options.hardTimeout
+        )
     }
 
-    private init(_ context: ClaimContext) { self.context = context }
+    private var tier: GuardedTier { self.context.tierClient.tier }
+    private var timers: CacheTimers { self.context.service.timers }
+    private var now: Int64 { self.context.service.clock.now }
+    private var isInTier: Bool { self.context.tierClient.loadLocks == nil }
 
-    /// The claims, whose location is fixed by their first use.
-    private var claims: (any Claims)? {
-        if let claims = self.state.withLock({ $0.claims }) { return claims }
-        let claims: (any Claims)? =
-            switch self.context.locator.location {
-            case .lockService(let locks)?: LockClaims(in: locks, context: self.context)
-            case .entries(let store)?: TierClaims(in: store, context: self.context)
-            case .entriesAndLocks(let store, let locks)?: PairedClaims(in: store, and: locks, context: self.context)
-            case .records(let store)?: TierClaims(in: store, context: self.context)
-            case nil: nil
-            }
-        self.state.withLock { $0.claims = claims }
-        return claims
+    /// The store of the claims, which is fixed by its first use, because a tier can decide on it with its first read.
+    private var store: any ClaimStore {
+        self.state.withLock { state in
+            let store = state.store ?? self.context.findStore()
+            state.store = store
+            return store
+        }
     }
+
+    /// Calls the store; a lock service has a breaker of its own, and may work while the tier is down.
+    private func ask<Answer: Sendable>(
+        _ kind: TierCall,
+        call: @escaping @Sendable (any ClaimStore) async throws -> Answer
+    ) async throws -> Answer {
+        let store = self.store
+        guard self.isInTier else { return try await call(store) }
+        return try await self.tier.ask(kind, by: self.context.claimBudget) { _ in try await call(store) }
+    }
+
+    // MARK: - Claiming
 
     /// The purpose of the read before ``claim(_:)``, which lets the tier save a round trip.
     var readPurpose: TierReadPurpose {
         var purpose = TierReadPurpose.load(timeout: self.context.hardTimeout)
-        switch self.context.locator.location {
-        case .entries?, .entriesAndLocks?: purpose.claimant = self.claims?.claimantOfReads
-        case .lockService?, .records?, nil: break
-        }
+        let store = self.state.withLock { $0.store } ?? self.context.findStore()
+        if store.isClaimedByReads { purpose.claimant = self.claimant }
         return purpose
     }
 
-    // MARK: - Claiming and waiting
-
     /// Claims keys without waiting for other processes, and returns who loads each, in order.
     func claim(_ requests: [ClaimRequest]) async -> [Claim] {
-        guard let claims = self.claims else { return requests.map { _ in .alone(after: nil) } }
         self.state.withLock { $0.start = $0.start ?? requests.first?.readAt }
         var answers: [Claim] = []
         for batch in requests.batches {
-            let dismissed = await self.dismissals(of: batch, in: claims)
-            let open = batch.filter { dismissed[$0.key] == nil }
-            var replies = await claims.claim(open)[...]
+            let dismissed = await self.dismissals(of: batch)
+            var claims = await self.claim(batch: batch.filter { dismissed[$0.key] == nil })[...]
             answers += batch.map { request in
-                dismissed[request.key].map { .alone(after: $0) } ?? replies.removeFirst()
+                dismissed[request.key].map { .alone(after: $0) } ?? claims.removeFirst()
             }
         }
         return answers
     }
 
-    /// Whether the operation has the claim on a key in the tier, which keeps others waiting even without the lock.
-    func hasPairedClaim(on key: String) -> Bool { (self.claims as? PairedClaims)?.hasClaim(on: key) ?? false }
-
     /// Returns the keys for which further waiting would only make the processes load one after the other.
-    private func dismissals(of requests: [ClaimRequest], in claims: any Claims) async -> [String: ClaimOutcome] {
-        guard !self.context.requiresClaim, let start = self.state.withLock({ $0.hasWaited ? $0.start : nil }) else {
+    private func dismissals(of requests: [ClaimRequest]) async -> [String: ClaimOutcome] {
+        guard !self.context.requiresClaim, let start = self.state.withLock({ $0.waits > 0 ? $0.start : nil }) else {
             return [:]
         }
         var outcomes: [String: ClaimOutcome] = [:]
         // No value reaches a process that cannot read the tier.
         for request in requests where request.seen == nil { outcomes[request.key] = .unshareable }
-        let keys = requests.map(\.key).filter { outcomes[$0] == nil && !claims.holds($0) }
+        let keys = requests.map(\.key).filter { outcomes[$0] == nil && !self.claimant.mayHold($0) }
         guard !keys.isEmpty else { return outcomes }
-        let found = try? await claims.outcomes(of: keys, within: .nanoseconds(self.context.now - start))
+        let waited = Duration.nanoseconds(self.now - start)
+        let found = try? await self.ask(.read) {
+            try await $0.outcomes(of: keys, in: self.claimant.namespace, within: waited)
+        }
         for (key, outcome) in zip(keys, found ?? []) { outcomes[key] = outcome }
         return outcomes
     }
 
+    private func claim(batch requests: [ClaimRequest]) async -> [Claim] {
+        defer { self.scheduleRenewal() }
+        // The read may have claimed a key, and has then seen its entry under the claim.
+        let repliesOfRead = requests.map { self.claimant.reply(for: $0.key) }
+        await self.send(zip(requests, repliesOfRead).compactMap { $1 == nil ? $0 : nil })
+        return zip(requests, repliesOfRead).map { request, replyOfRead in
+            switch self.claimant.reply(for: request.key) ?? .unknown(CancellationError()) {
+            case .granted(let token, let version):
+                .own(
+                    Grant(owner: self.context.locator.owner.id, token: token),
+                    version: replyOfRead == nil ? version : request.seen
+                )
+            case .held: .elsewhere
+            case .unknown(let error): .unknown(error)
+            }
+        }
+    }
+
+    private func send(_ requests: [ClaimRequest]) async {
+        guard !requests.isEmpty else { return }
+        let replies: [ClaimReply]
+        do {
+            replies = try await self.ask(.conditionalChange) { store in
+                self.claimant.willRequest(requests.map(\.key))
+                return try await store.claim(requests, for: self.claimant)
+            }
+        } catch {
+            replies = requests.map { _ in .unknown(error) }
+        }
+        for (request, reply) in zip(requests, replies) { self.claimant.note(reply, for: request.key) }
+    }
+
+    /// Sets the timer of the next renewal while there are claims, and cancels it after the last one.
+    private func scheduleRenewal() {
+        self.state.withLock { state in
+            if self.claimant.keys.isEmpty {
+                if let timer = state.renewal.take() { self.timers.cancel(timer) }
+            } else if state.renewal == nil, self.isInTier {
+                // Renewals end with the operation, even if a late reply has brought it a further claim.
+                state.renewal = self.timers.schedule(at: self.now.after(self.claimant.lease / 3)) { [weak self] in
+                    guard let self else { return }
+                    self.context.service.tasks.add { await self.renew() }
+                }
+            }
+        }
+    }
+
+    private func renew() async {
+        for keys in self.claimant.keys.sorted().batches {
+            try? await self.tier.probe { _ in try await self.store.renew(keys, for: self.claimant) }
+        }
+        self.state.withLock { $0.renewal = nil }
+        self.scheduleRenewal()
+    }
+
+    // MARK: - Waiting
+
     /// Waits until one of the keys may have a value or be free, or the task is cancelled.
     func wait(for keys: [String]) async {
-        self.state.withLock { $0.hasWaited = true }
         let watches = self.context.tierClient.watches
         let watch = KeyWatch()
         for key in keys { watches.add(watch, to: key) }
         defer { for key in keys { watches.end(watch, of: key) } }
-        await self.claims?.wait(for: keys, or: watch.slot)
+        let subscription = self.store.subscribe(watch.slot)
+        defer { subscription.cancel() }
+        let awaited = self.claimant.takeHolders(of: keys)
+        let waits = self.state.withLock { state in
+            state.waits += 1
+            return state.waits
+        }
+        // A tier that refuses claims and shows no holder must not be asked without a pause.
+        var pause: Duration? = self.isInTier && waits > 2 ? Self.shortestPoll : nil
+        // A queue of locks tells neither that the tier is down nor that the lock service is.
+        let nextRead = self.isInTier ? Int64.max : self.now.after(self.checkInterval)
+        while true {
+            if let pause {
+                let reasons = await self.timers.wait(for: watch.slot, until: min(self.now.after(pause), nextRead))
+                self.state.withLock { $0.wasTold = reasons.contains(.signal) }
+                guard reasons.isDisjoint(with: [.signal, .cancelled]), self.now < nextRead else { return }
+            }
+            let poll = self.pollInterval
+            let lease = try? await self.ask(.read) { try await $0.watch(awaited, for: self.claimant) }
+            guard let lease else { return }
+            pause = max(Self.shortestPoll, min(lease, poll))
+        }
+    }
+
+    /// The interval of a waiter that expects a message: the holder may have no bus, or the tier may hang.
+    private var checkInterval: Duration {
+        min(max(self.tier.tier.timeout ?? Self.longestCheck, Self.longestPoll), Self.longestCheck)
+    }
+
+    private var pollInterval: Duration {
+        switch self.store.endOfClaim {
+        case .signalOfStore: return self.claimant.lease
+        case .messageOfHolder where self.context.service.isListening: return self.checkInterval
+        case .messageOfHolder, .none:
+            let start = self.state.withLock { $0.start } ?? self.now
+            return min(.nanoseconds(self.now - start) / 8, Self.longestPoll)
+        }
     }
 
     /// Lets the waiters behind this one go on; call it after the last ``wait(for:)``.
-    func stopWaiting() async { await self.claims?.stopWaiting() }
+    func stopWaiting() async {
+        let keys = await self.store.stopWaiting()
+        if !self.state.withLock({ $0.wasTold }) { self.wakeOtherProcesses(waitingFor: keys) }
+    }
+
+    /// Sends the news of loads with a version that replaces nothing.
+    private func wakeOtherProcesses(waitingFor keys: [String]) {
+        for key in keys { self.context.tierClient.publish(.refreshed(key: key, version: 1)) }
+    }
 
     // MARK: - Ending
 
     /// Writes loaded values, which ends their claims if those are beside the entries.
-    func write(_ writes: [TierWrite], to tier: any CacheTier) async throws -> [TierWriteReply] {
-        guard let claimant = self.claims?.claimantOfWrites, let entries = self.context.locator.entries else {
-            return try await self.write(writes, overOtherTokensIn: tier)
-        }
-        let replies = try await entries.writeEndingClaims(writes, in: self.context.namespace)
-        for (write, reply) in zip(writes, replies) where reply.isAwaited { claimant.noteWaiter(for: write.key) }
+    func write(_ writes: [TierWrite]) async throws -> [TierWriteReply] {
+        let replies = try await self.store.write(writes, in: self.claimant.namespace)
+        for (write, reply) in zip(writes, replies) where reply.isAwaited { self.claimant.noteWaiter(for: write.key) }
         return replies.map(\.write)
-    }
-
-    /// Writes values, and again without a token where the very entry that the load has read has a higher one.
-    ///
-    /// That token is from another kind of claim: ZooKeeper's are small counters, and most others are times. It would keep
-    /// each load from replacing the entry.
-    private func write(_ writes: [TierWrite], overOtherTokensIn tier: any CacheTier) async throws -> [TierWriteReply] {
-        var replies = try await tier.write(writes, in: self.context.namespace)
-        let outranked = zip(writes.indices, replies).compactMap { index, reply -> Int? in
-            guard case .refused(let version) = reply, version > 0, writes[index].token > 0 else { return nil }
-            return writes[index].condition == .version(version) ? index : nil
-        }
-        guard !outranked.isEmpty else { return replies }
-        var repeats = outranked.map { writes[$0] }
-        for index in repeats.indices { repeats[index].token = 0 }
-        for (index, reply) in zip(outranked, try await tier.write(repeats, in: self.context.namespace)) {
-            replies[index] = reply
-        }
-        return replies
     }
 
     /// Ends the claim on a key, if there is one; ``release()`` tells the other processes.
@@ -171,7 +269,7 @@ final class LoadGuard: Sendable {
     @discardableResult
     func end(_ key: String, with outcome: ClaimOutcome) -> Bool {
         self.state.withLock { state in
-            guard state.ended[key] == nil, state.claims?.holds(key) == true else { return false }
+            guard state.ended[key] == nil, self.claimant.mayHold(key) else { return false }
             state.ended[key] = outcome
             return true
         }
@@ -200,27 +298,31 @@ final class LoadGuard: Sendable {
         for outcome in ClaimOutcome.allCases where ended.values.contains(outcome) {
             // A waiter for many keys watches the lowest one, which is therefore released last.
             for keys in ended.compactMap({ $1 == outcome ? $0 : nil }).sorted(by: >).batches {
-                await self.claims?.release(keys, with: outcome)
+                await self.release(keys, with: outcome)
             }
         }
     }
-}
 
-/// The claims of one operation in one location; only a wait has more than ``CacheLimits/maximumBatch`` keys.
-protocol Claims: Sendable {
-    /// For whom a read of the tier claims the keys that it does not find.
-    var claimantOfReads: Claimant? { get }
-    /// Whose claims end with the write of their values.
-    var claimantOfWrites: Claimant? { get }
-    /// Whether the operation may have the claim on a key.
-    func holds(_ key: String) -> Bool
-    func claim(_ requests: [ClaimRequest]) async -> [LoadGuard.Claim]
-    /// Waits until a claim of another process may have ended, or an event has the reason `signal`.
-    func wait(for keys: [String], or event: Wakeup) async
-    func stopWaiting() async
-    /// See ``ClaimStore/outcomes(of:in:within:)``.
-    func outcomes(of keys: [String], within time: Duration) async throws -> [ClaimOutcome?]
-    func release(_ keys: [String], with outcome: ClaimOutcome) async
+    private func release(_ keys: [String], with outcome: ClaimOutcome) async {
+        for key in keys { self.claimant.note(nil, for: key) }
+        self.scheduleRenewal()
+        @Sendable func end() async throws {
+            let awaited = try await self.store.end(keys, for: self.claimant, with: outcome)
+            self.wakeOtherProcesses(waitingFor: awaited + self.claimant.takeAwaitedKeys())
+            // Another operation of this process may wait.
+            for key in keys { self.context.tierClient.watches.notify(key, version: 0, isChange: false) }
+        }
+        if !self.isInTier || self.context.isTierUp, (try? await end()) != nil { return }
+        // After a short outage, nobody should have to wait for the end of the lease.
+        let expiry = self.now.after(self.claimant.lease)
+        self.context.service.tasks.add {
+            try? await CacheLimits.pausesOfRecovery.retrying(
+                while: { _ in self.now < expiry },
+                sleep: self.context.service.clock.sleep,
+                end
+            )
+        }
+    }
 }
 
 /// What the claims of one operation need.
@@ -228,18 +330,19 @@ struct ClaimContext: Sendable {
     let service: CacheService
     let tierClient: TierClient
     let locator: ClaimLocator
-    /// That of the operation.
-    var budget: TimeoutBudget
+    /// The timeout budget of the operation.
+    let budget: TimeoutBudget
     let hardTimeout: Duration
     /// Whether no loader may run without a claim.
     let requiresClaim: Bool
 
-    var namespace: String { self.tierClient.namespace }
-    var now: Int64 { self.service.clock.now }
-
     /// The timeout budget of a call; where a claim is required, a silent tier does not shorten it.
     var claimBudget: TimeoutBudget { self.requiresClaim ? TimeoutBudget() : self.budget }
 
-    /// Sends the news of a load with a version that replaces nothing.
-    func wakeOtherProcesses(waitingFor key: String) { self.tierClient.publish(.refreshed(key: key, version: 1)) }
+    var isTierUp: Bool { self.tierClient.tier.circuit == .closed && self.budget.silentSince == nil }
+
+    /// Returns where the operation claims its keys.
+    func findStore() -> any ClaimStore {
+        self.tierClient.loadLocks.map { LockClaims(in: $0, context: self) } ?? self.locator.store
+    }
 }

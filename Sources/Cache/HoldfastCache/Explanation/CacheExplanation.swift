@@ -245,7 +245,7 @@ public struct CacheExplanation: Sendable, Hashable {
     let isShared: Bool
     /// The entry in the shared tier; `nil` without a tier, or if only memory was read.
     public internal(set) var tier: Tier?
-    /// The lock of the key; `nil` without a lock service.
+    /// The lock of the key; `nil` if each process loads for itself.
     public internal(set) var lock: Lock?
 }
 

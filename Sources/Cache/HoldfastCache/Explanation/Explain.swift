@@ -220,12 +220,12 @@ extension Cache {
     }
 
     private func lock(of key: String) async -> CacheExplanation.Lock? {
-        guard let lease = self.tierClient?.loadLease, let claims = self.service.claims(forLease: lease),
-            claims.location != nil
-        else { return nil }
+        guard let tierClient = self.tierClient, tierClient.hasLoadGuard else { return nil }
         let resource = Resource(loadOf: key, in: self.name)
         do {
-            guard let status = try await claims.status(of: key, in: self.name) else { return nil }
+            var status = try await tierClient.loadLocks?.status(of: resource)
+            if status == nil { status = try await self.service.claims?.status(of: key, in: self.name) }
+            guard let status else { return nil }
             return .init(resource: resource, holders: status.holders, waiters: status.waiters.count, error: nil)
         } catch {
             return .init(resource: resource, holders: [], waiters: 0, error: ErrorLabel.of(error))

@@ -137,10 +137,9 @@ package struct TierInspector: Sendable {
         return try await servers[0].gauge?.lifetime(of: key, in: self.namespace)
     }
 
-    /// The lock under which services load a key; `nil` if they may keep it in a lock service.
-    package func lockInTier(of key: String) async throws -> ResourceStatus? {
-        let status = try await ClaimLocator(tier: self.tier).status(of: key, in: self.namespace)
-        return status?.isFree == true && self.tier.traits.servers.contains(where: \.isLockStore) ? nil : status
+    /// The claim of a key in the tier, as the lock that it stands for.
+    package func lockInTier(of key: String) async throws -> ResourceStatus {
+        try await ClaimLocator(tier: self.tier).status(of: key, in: self.namespace)
     }
 
     private func inspectOnce(_ keys: [String]) async throws -> [Inspection] {

@@ -26,7 +26,8 @@ extension ErasedCache {
 
     private func timeOut(_ load: InFlightLoad, after limit: Duration) {
         guard self.abandon(load, when: { true }) else { return }
-        let error = CacheError(.deadline, "a loader of \(self.name) did not end within \(limit.brief)")
+        let cause = load.lockWaits.causeOfTimeout
+        let error = CacheError(.deadline, "a loader of \(self.name) did not end within \(limit.brief)\(cause)")
         self.noteLingering(load)
         // The load stays open until its loader returns.
         self.calls.count(.load, error: error)

@@ -467,7 +467,8 @@ struct KeyRead: Sendable {
             return stale.content
         case .overdue, .blocked:
             self.cache.leave(load, abandonment: self.options.abandonment)
-            return try value(.late, otherwise: CacheError(.deadline, "the load exceeded its timeout"))
+            let cause = load.lockWaits.causeOfTimeout
+            return try value(.late, otherwise: CacheError(.deadline, "the load exceeded its timeout\(cause)"))
         case .cancelled:
             self.cache.leave(load, abandonment: self.options.abandonment)
             throw CancellationError()

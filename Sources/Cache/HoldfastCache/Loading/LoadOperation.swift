@@ -34,8 +34,7 @@ final class LoadOperation: Sendable {
         var supersessions = 0
         /// Whether the entry must be read again before the key is loaded.
         var needsRead = false
-        /// Whether other processes wait for this one, and its grant unless the lock of a paired claim is missing.
-        var isClaimed = false
+        /// The claim of this process, for which other processes wait.
         var grant: LoadGuard.Grant?
         var history = WaitHistory()
 
@@ -94,7 +93,7 @@ final class LoadOperation: Sendable {
         self.awaited = Atomic(requests.count)
         self.running = Atomic(requests.count)
         self.loaders = LoaderLimit.Share(of: cache.service.loaders)
-        self.loadGuard = LoadGuard.make(for: cache, options: options, budget: self.budget)
+        self.loadGuard = LoadGuard(for: cache, options: options, budget: self.budget)
     }
 
     /// Starts the operation in a task of the service, which has admitted it.
@@ -321,8 +320,6 @@ final class LoadOperation: Sendable {
                 self.end(item.request, with: result)
             } else if claim.isElsewhere, self.mayWait(for: item) {
                 keys.elsewhere.append(item)
-            } else if !item.isClaimed, loadGuard.hasPairedClaim(on: item.name), !self.keepClaim(on: &item) {
-                self.end(item.request, with: self.cancellation())
             } else {
                 keys.own.append(item)
             }
@@ -348,29 +345,21 @@ final class LoadOperation: Sendable {
         let load = item.request.load
         switch claim {
         case .own(let grant, let version):
-            guard self.keepClaim(on: &item, isEntryCurrent: version != nil) else { return self.cancellation() }
+            let supersessions = load.whenObsolete { [loadGuard, name = item.name] in loadGuard?.abandon(name) }
+            // A load that was superseded while it waited continues only for its callers and the tier.
+            guard let supersessions, supersessions == 0 || load.callers > 0 else { return self.cancellation() }
             item.grant = grant
+            item.needsRead = version == nil || supersessions != item.supersessions
             return nil
         case .elsewhere:
             if load.isBackground, self.hasNoCallers(item.request) { return self.cancellation(from: .otherProcess) }
-            load.lockWaits.add(.unknown)
+            load.lockWaits.add(.otherProcess)
             item.history.note(item.lookup, readIn: item.generation)
             return nil
         // A stale value replaces the error of another process too.
         case .alone(let outcome): return outcome == .failed ? self.keptResult(for: item, because: .error) : nil
         case .unknown(let error): return self.result(withoutLock: error, for: item)
         }
-    }
-
-    /// Keeps the claim on a key until its load is obsolete, and returns whether the load is still wanted.
-    private func keepClaim(on item: inout Item, isEntryCurrent: Bool = false) -> Bool {
-        let load = item.request.load
-        let supersessions = load.whenObsolete { [loadGuard, name = item.name] in loadGuard?.abandon(name) }
-        // A load that was superseded while it waited continues only for its callers and the tier.
-        guard let supersessions, supersessions == 0 || load.callers > 0 else { return false }
-        item.isClaimed = true
-        item.needsRead = !isEntryCurrent || supersessions != item.supersessions
-        return true
     }
 
     /// Whether a load has no callers.
@@ -535,7 +524,7 @@ final class LoadOperation: Sendable {
             do {
                 let writes = batch.map(\.write)
                 let replies = try await tierClient.ask(.write, about: writes.map(\.key), by: self.budget) { tier in
-                    if let loadGuard = self.loadGuard { return try await loadGuard.write(writes, to: tier) }
+                    if let loadGuard = self.loadGuard { return try await loadGuard.write(writes) }
                     return try await tier.write(writes, in: tierClient.namespace)
                 }
                 for (one, reply) in zip(batch, replies) { results[one.index].note(reply, toWriteOf: one.write.key) }
@@ -754,7 +743,7 @@ final class LoadOperation: Sendable {
         }
         let load = item.request.load
         // Changes before the claim are included in what was read and loaded after it.
-        guard load.supersessions == (item.isClaimed ? item.supersessions : 0) else { return nil }
+        guard load.supersessions == (item.grant != nil ? item.supersessions : 0) else { return nil }
         let now = self.cache.now
         // The tier may have removed the tombstones of earlier removals by then.
         guard now <= load.startedAt.after(self.options.hardTimeout) else { return nil }
@@ -783,8 +772,10 @@ final class LoadOperation: Sendable {
                 if: .version(keyState.version)
             )
         {
-            if let grant = item.grant { write.token = grant.token.rawValue }
-            if item.isClaimed { write.timeToLive = max(write.timeToLive, Self.handOverTime) }
+            if let grant = item.grant {
+                write.token = grant.token.rawValue
+                write.timeToLive = max(write.timeToLive, Self.handOverTime)
+            }
             // A first load replaces nothing in other processes, and those that wait learn of it by the claim.
             if case .nothing = lookup { result.isAnnounced = item.hadValue || self.level == .source }
             return write.expendable

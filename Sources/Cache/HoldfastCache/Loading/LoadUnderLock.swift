@@ -8,7 +8,8 @@ import Synchronization
 //
 // A load never re-enters the lock of a caller: it belongs to all callers, and can outlive each of them. Instead the
 // holder leaves the load and runs one of its own in its own task, which has ended before the holder continues. Other
-// holders share that load, unless it turns out to wait for one of their locks too.
+// holders share that load, unless it turns out to wait for one of their locks too. A loader in another process cannot
+// be seen from here, so the hard timeout ends that cycle.
 extension KeyRead {
     /// A load that may wait for a lock of a caller, and the stale value of that caller.
     struct Blockage: Sendable {
@@ -16,32 +17,18 @@ extension KeyRead {
         let stale: StaleValue?
     }
 
-    /// The interval at which a holder that waits for another process checks whether its locks have waiters.
-    private static var waiterPoll: Duration { .seconds(1) }
-
     /// Waits until a load has a result, or waits for a lock that the caller holds.
     func end(of load: InFlightLoad, for caller: Int) async -> InFlightLoad.WaitEnd {
-        let (held, outer) = (HeldLocks.current, LockWait.observer)
+        let held = HeldLocks.current
+        let outer = LockWait.observer
         guard held != nil || outer != nil else { return await load.wait(caller) }
-        let isElsewhere = Wakeup()
         load.lockWaits.observe(as: caller) { wait in
             if held?.block(wait) ?? false { return load.release(caller, with: .blocked) }
-            if wait == .unknown { isElsewhere.wake(.signal) }
             // If the caller is a loader, its own load waits for the lock too.
             outer?.notify(wait)
         }
         defer { load.lockWaits.removeObserver(caller) }
-        guard let held else { return await load.wait(caller) }
-        return await withTaskGroup(of: Void.self) { group in
-            group.addTask {
-                guard await isElsewhere.wait() == .signal else { return }
-                while (try? await self.cache.service.clock.sleep(for: Self.waiterPoll)) != nil {
-                    if await held.haveWaiters() { return load.release(caller, with: .blocked) }
-                }
-            }
-            defer { group.cancelAll() }
-            return await load.wait(caller)
-        }
+        return await load.wait(caller)
     }
 
     /// Loads keys of one call together in the task of the caller, in place of the loads in progress.

@@ -209,7 +209,7 @@ extension CacheService {
     ///
     /// With keys, it also samples some of the next reads of shared caches, for their hot keys.
     package func reportForOperators(id: String = "", withKeys: Bool = false) -> ProcessReport {
-        let locks = self.state.withLock { $0.otherLocks } ?? self.writeLocks?.locks
+        let locks = self.state.withLock { $0.otherLocks } ?? self.locks?.locks
         return ProcessReport(
             id: id,
             name: self.name,

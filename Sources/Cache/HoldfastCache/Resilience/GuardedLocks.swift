@@ -2,18 +2,26 @@
 
 import Holdfast
 import HoldfastCore
+import Synchronization
 
 /// A lock service behind a circuit breaker.
 ///
 /// While it is down, loads fail at once instead of waiting for a timeout.
 final class GuardedLocks: Sendable {
+    /// The last request that the store has refused, which does not open the breaker.
+    private struct Refusal {
+        let error: LockError
+        let countsUntil: Int64
+    }
+
     /// How long a load waits for a response.
     ///
     /// Does not limit the wait for a lock that another owner has.
     let limit: Duration
     let locks: LockService
-    private let host: GuardedService.Host
+    private let clock: CacheClock
     private let gate: GuardedService
+    private let refusal = Mutex<Refusal?>(nil)
 
     /// Creates the breaker of a lock service.
     ///
@@ -25,7 +33,7 @@ final class GuardedLocks: Sendable {
     init(_ locks: LockService, host: GuardedService.Host, limit: Duration) {
         self.locks = locks
         self.limit = limit
-        self.host = host
+        self.clock = host.clock
         self.gate = GuardedService(
             host,
             isOutage: Self.isOutage,
@@ -38,16 +46,16 @@ final class GuardedLocks: Sendable {
         )
     }
 
-    /// Returns the breaker of ``LockService/withShortSession(forLease:)``, whose service the caller has to run.
-    func withShortSession(forLease lease: Duration) throws -> GuardedLocks? {
-        try self.locks.withShortSession(forLease: lease).map { GuardedLocks($0, host: self.host, limit: self.limit) }
-    }
-
     /// The state of the circuit breaker.
     var circuit: CircuitState { self.gate.circuit }
 
-    /// Why loads get no locks; `nil` while the breaker is closed.
-    var error: (any Error)? { self.gate.outage }
+    /// Why loads and writes get no locks; `nil` if they do.
+    var error: (any Error)? {
+        guard let refusal = self.refusal.withLock({ $0 }), self.clock.now < refusal.countsUntil else {
+            return self.gate.outage
+        }
+        return refusal.error
+    }
 
     /// Tries the store while the breaker is open, so that the first loads after an outage get their locks.
     func watch() async {
@@ -65,8 +73,6 @@ final class GuardedLocks: Sendable {
     /// Whether the store is known to use microseconds since 1970 as fencing tokens.
     var hasTimesAsTokens: Bool { self.locks.capabilities.hasTimesAsTokens == true }
 
-    var capabilities: StoreCapabilities { self.locks.capabilities }
-
     /// Acquires a lock if it is free.
     ///
     /// - Parameters:
@@ -79,7 +85,13 @@ final class GuardedLocks: Sendable {
     func tryAcquire(_ resource: Resource, options: LockOptions, by budget: TimeoutBudget? = nil) async throws -> Lease?
     {
         try await self.gate.ask(by: budget, within: self.limit) {
-            try await self.locks.tryAcquire(resource, options: options)
+            do {
+                return try await self.locks.tryAcquire(resource, options: options)
+            } catch let error as LockError where error.code == .storeRefused || error.code == .storeCorrupted {
+                let refusal = Refusal(error: error, countsUntil: self.clock.now.after(GuardedTier.errorTTL))
+                self.refusal.withLock { $0 = refusal }
+                throw error
+            }
         } late: {
             _ = await $0?.release()
         }
@@ -116,7 +128,7 @@ final class GuardedLocks: Sendable {
 
     /// Whether an error means that the lock service is down.
     @Sendable
-    static func isOutage(_ error: any Error) -> Bool {
+    private static func isOutage(_ error: any Error) -> Bool {
         guard let code = (error as? LockError)?.code else { return false }
         return code == .storeUnavailable || code == .notRunning
     }

@@ -192,17 +192,11 @@ final class GuardedService: Sendable {
 /// After the first slow failure the load continues without both, so that an outage costs it one timeout.
 final class TimeoutBudget: Sendable {
     private let end = Atomic(Int64.max)
-    private let outer: TimeoutBudget?
-
-    /// Creates a budget.
-    ///
-    /// - Parameter outer: A budget with which this one ends, but which this one does not use up.
-    init(within outer: TimeoutBudget? = nil) { self.outer = outer }
 
     /// When the call began that did not get a response; `nil` while all services respond.
     var silentSince: Int64? {
         let time = self.end.load(ordering: .relaxed)
-        return time == .max ? self.outer?.silentSince : time
+        return time == .max ? nil : time
     }
 
     /// Records a failed call.

@@ -17,7 +17,7 @@ final class GuardedTier: Sendable {
     }
 
     /// How long an error counts that does not open the breaker.
-    private static let errorTTL: Duration = .seconds(10)
+    static let errorTTL: Duration = .seconds(10)
 
     /// The tier.
     let tier: any CacheTier

@@ -60,21 +60,21 @@ extension ShardedTier {
     ///   - items: The items.
     ///   - namespace: The namespace.
     ///   - key: The key of an item.
-    ///   - body: Sends the items of one shard and returns a reply for each, in order.
+    ///   - body: Sends the items of the shard at an index, and returns a reply for each, in order.
     /// - Returns: A reply for each item, in order.
     /// - Throws: The error of the first shard in the list that has one, after all calls have ended.
     func collect<Item: Sendable, Reply: Sendable>(
         _ items: [Item],
         in namespace: String,
         keyedBy key: (Item) -> String,
-        _ body: @escaping @Sendable (any CacheTier, [Item]) async throws -> [Reply]
+        _ body: @escaping @Sendable (Int, [Item]) async throws -> [Reply]
     ) async throws -> [Reply] {
         let positions = self.positions(of: items.map(key), in: namespace)
         if positions.count == 1, let index = positions.keys.first {
-            return try await self.call(index) { try await body($0, items) }
+            return try await self.call(index) { _ in try await body(index, items) }
         }
-        let results = await self.callAll(positions.keys) { tier, index in
-            try await body(tier, (positions[index] ?? []).map { items[$0] })
+        let results = await self.callAll(positions.keys) { _, index in
+            try await body(index, (positions[index] ?? []).map { items[$0] })
         }
         var replies = [Reply?](repeating: nil, count: items.count)
         for (index, result) in results.sorted(by: { $0.key < $1.key }) {

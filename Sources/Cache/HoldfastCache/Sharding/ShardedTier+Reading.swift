@@ -63,7 +63,10 @@ extension ShardedTier {
         let before = self.known.withLock { $0[name] }
         let positions = self.positions(of: keys, in: namespace)
         let ask = { @Sendable (tier: any CacheTier, index: Int) in
-            try await tier.read((positions[index] ?? []).map { keys[$0] }, in: namespace, for: purpose)
+            var purpose = purpose
+            let canClaim = positions[index] != nil && purpose.claimant != nil && tier.traits.claims?.claims != nil
+            if !canClaim { purpose.claimant = nil }
+            return try await tier.read((positions[index] ?? []).map { keys[$0] }, in: namespace, for: purpose)
         }
         let others = positions.keys.filter { $0 > 0 }
         var readings = await self.callAll([0] + others, ask)
@@ -88,6 +91,7 @@ extension ShardedTier {
             marks: generations
         )
         reading.isOfSecondary = readings.values.contains { (try? $0.get())?.isOfSecondary == true }
+        for case .success(let part) in readings.values { reading.claims.merge(part.claims) { $1 } }
         return reading
     }
 

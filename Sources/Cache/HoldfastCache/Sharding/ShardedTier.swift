@@ -154,8 +154,8 @@ public final class ShardedTier: CacheTier {
     public func write(_ writes: [TierWrite], in namespace: String) async throws -> [TierWriteReply] {
         try CacheLimits.check(writes.map(\.key), in: namespace)
         try await self.checkList(in: namespace)
-        return try await self.collect(writes, in: namespace, keyedBy: \.key) { tier, writes in
-            try await tier.write(writes, in: namespace)
+        return try await self.collect(writes, in: namespace, keyedBy: \.key) { index, writes in
+            try await self.shards[index].tier.write(writes, in: namespace)
         }
     }
 
@@ -170,8 +170,8 @@ public final class ShardedTier: CacheTier {
     public func remove(_ keys: [String], in namespace: String, keepFor: Duration) async throws -> [UInt64] {
         try CacheLimits.check(keys, in: namespace)
         try await self.checkList(in: namespace)
-        return try await self.collect(keys, in: namespace, keyedBy: \.self) { tier, keys in
-            try await tier.remove(keys, in: namespace, keepFor: keepFor)
+        return try await self.collect(keys, in: namespace, keyedBy: \.self) { index, keys in
+            try await self.shards[index].tier.remove(keys, in: namespace, keepFor: keepFor)
         }
     }
 

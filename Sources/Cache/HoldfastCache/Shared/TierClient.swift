@@ -22,6 +22,10 @@ final class TierClient: Sendable {
     let writer: String
     /// The lease of the lock under which a key is loaded.
     let loadLease: Duration
+    /// The lock service that guards the loads; `nil` if the tier does, or nothing.
+    let loadLocks: GuardedLocks?
+    /// Whether the tier or a lock service lets one process load a key for all.
+    let hasLoadGuard: Bool
     /// The hold-off that follows each removal; `nil` without write-through.
     let holdOff: HoldOff?
     let clock: CacheClock
@@ -53,6 +57,9 @@ final class TierClient: Sendable {
         (self.namespace, self.tier, self.bus, self.writer) = (name, tier, service.bus, service.name)
         self.retention = TagRetention(of: name, configuration: configuration, in: service)
         self.clock = service.clock
+        let canClaim = service.claims?.canClaim == true
+        self.loadLocks = configuration.guardsLoadsWithLocks || !canClaim ? service.locks : nil
+        self.hasLoadGuard = canClaim || self.loadLocks != nil
         if case .through? = configuration.writing?.mode {
             self.holdOff = HoldOff(loadLease: configuration.loadLease, codec: codec.id)
         } else {

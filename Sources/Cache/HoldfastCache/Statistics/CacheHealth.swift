@@ -12,8 +12,8 @@ public struct CachePart: Sendable, Hashable, CustomStringConvertible {
 
     /// The shared tier, or one of its servers: it does not respond, or has refused a call in the last 10 s.
     public static let tier = CachePart(description: "tier", symptom: "calls of the shared tier fail")
-    /// The lock store: it does not respond, so several processes can load one key.
-    public static let locks = CachePart(description: "locks", symptom: "values are loaded without locks")
+    /// The lock store, if caches take locks: it does not respond, or has refused a request in the last 10 s.
+    public static let locks = CachePart(description: "locks", symptom: "values are loaded or written without locks")
     /// The bus: messages do not arrive, or cannot be sent.
     public static let bus = CachePart(
         description: "bus",
@@ -51,7 +51,7 @@ extension CacheService {
         var failures: [CachePart: any Error] = [:]
         for cache in self.caches { failures.merge(cache.failures) { first, _ in first } }
         failures[.tier] = self.tier?.error
-        failures[.locks] = self.worstLocks?.error
+        failures[.locks] = self.locks?.error
         failures[.bus] = self.bus?.error
         failures[.feed] = self.state.withLock { $0.feeds }.values.compactMap(\.failure).first
         failures[.reports] = self.responder?.error

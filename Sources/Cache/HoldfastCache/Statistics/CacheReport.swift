@@ -36,7 +36,7 @@ extension CacheService {
             isListening: self.bus?.isListening,
             tier: self.tier?.circuit,
             hasFallenBack: self.tier.flatMap { $0.traits.hasFallback ? $0.traits.usesSecondary : nil },
-            locks: self.worstLocks?.circuit,
+            locks: self.locks?.circuit,
             failing: Set(self.failures.keys),
             feedDelay: self.state.withLock { $0.feeds }.values.map(\.delay).max()
         )

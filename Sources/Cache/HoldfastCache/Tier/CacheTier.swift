@@ -44,11 +44,9 @@ public protocol CacheTier: Sendable {
     /// A load also waits no longer than this for the lock service.
     var timeout: Duration? { get }
 
-    /// Whether a service without a lock service keeps the locks of its loads in this tier, so that one process loads a
-    /// key for all.
+    /// Whether the tier keeps the locks of loads, so that one process loads a key for all.
     ///
-    /// This needs only reads and conditional writes. Waiting processes poll, so a lock service is faster where the
-    /// server can run one.
+    /// This needs only reads and conditional writes. Otherwise the lock service guards the loads, if there is one.
     var keepsLoadLocks: Bool { get }
 
     /// By how much the tier may report an entry older than it is, because its server counts coarsely.

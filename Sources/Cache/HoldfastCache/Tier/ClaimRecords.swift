@@ -7,7 +7,7 @@ import HoldfastSupport
 ///
 /// A claim is an entry whose TTL is the lease. It is taken by a conditional write, whose version is the fencing token, and
 /// is empty after its end. An outcome is a second entry, so that the next claim does not hide it from the waiters.
-package struct ClaimRecords: ClaimStore {
+package struct ClaimRecords: TierClaimStore {
     /// The entry of a claim as it was read.
     private struct Entry {
         let key: String
@@ -75,7 +75,12 @@ package struct ClaimRecords: ClaimStore {
         return []
     }
 
-    package func claimedKeys() async throws -> [ClaimedKey]? {
+    package func write(_ writes: [TierWrite], in namespace: String) async throws -> [ClaimedWriteReply] {
+        try await self.tier.write(withoutTokens: writes, in: namespace)
+    }
+
+    /// Lists the claims of all caches for an operator.
+    func claimedKeys() async throws -> [ClaimedKey] {
         var claimed: [ClaimedKey] = []
         var cursor: String?
         repeat {

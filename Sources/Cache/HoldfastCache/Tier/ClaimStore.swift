@@ -2,11 +2,10 @@
 
 package import Holdfast
 package import HoldfastCore
-import Synchronization
 
-/// Keeps claims in a tier: the right of one process to load a key for all, until its lease ends.
+/// Keeps claims: the right of one process to load a key for all, until its lease ends.
 ///
-/// A tier may lose a claim at any time, so claims only save loads. The conditional write of the value keeps the cache
+/// A store may lose a claim at any time, so claims only save loads. The conditional write of the value keeps the cache
 /// correct when two processes load. A call has at most ``CacheLimits/maximumBatch`` keys, and answers in their order.
 package protocol ClaimStore: Sendable {
     /// Claims the keys that no other claimant has; the call may be repeated.
@@ -16,20 +15,59 @@ package protocol ClaimStore: Sendable {
     /// Ends the claims that the claimant still has, and returns the keys whose waiters need a message.
     @discardableResult
     func end(_ keys: [String], for claimant: Claimant, with outcome: ClaimOutcome) async throws -> [String]
-    /// Lists the claims of all caches for an operator; `nil` if this server cannot have any.
-    func claimedKeys() async throws -> [ClaimedKey]?
-    /// Returns who has claimed keys; with `isWaiting`, the store signals the end of these claims if it can.
-    func holders(of keys: [String], in namespace: String, isWaiting: Bool) async throws -> [Holder?]
+    /// Writes loaded values, which have the tokens of their claims.
+    func write(_ writes: [TierWrite], in namespace: String) async throws -> [ClaimedWriteReply]
+    /// Asks for a signal at the end of claims, and returns the time until the first expires; `nil` if one has ended.
+    func watch(_ claims: [AwaitedClaim], for claimant: Claimant) async throws -> Duration?
+    /// Withdraws what ``watch(_:for:)`` has asked for, and returns the keys whose other waiters need a message.
+    func stopWaiting() async -> [String]
     /// Returns the outcomes of the claims that have dismissed their waiters within a time before now.
     func outcomes(of keys: [String], in namespace: String, within time: Duration) async throws -> [ClaimOutcome?]
     /// Wakes an event with the reason `finished` when a claim may have ended.
     func subscribe(_ event: Wakeup) -> SignalSubscription
     /// How waiters learn of the end of a claim at present.
     var endOfClaim: ClaimSignal { get }
+    /// Whether a read for a ``TierReadPurpose/claimant`` claims the keys that it does not find.
+    var isClaimedByReads: Bool { get }
 }
 
 extension ClaimStore {
     package func subscribe(_ event: Wakeup) -> SignalSubscription { SignalSubscription {} }
+
+    package var isClaimedByReads: Bool { false }
+
+    package func stopWaiting() -> [String] { [] }
+}
+
+/// A store that keeps its claims in a tier, where operators can look at them.
+package protocol TierClaimStore: ClaimStore {
+    /// Returns who has claimed keys; with `isWaiting`, the store signals the end of these claims if it can.
+    func holders(of keys: [String], in namespace: String, isWaiting: Bool) async throws -> [Holder?]
+}
+
+extension TierClaimStore {
+    package func watch(_ claims: [AwaitedClaim], for claimant: Claimant) async throws -> Duration? {
+        var shortest = claimant.lease
+        for batch in claims.batches {
+            let holders = try await self.holders(of: batch.map(\.key), in: claimant.namespace, isWaiting: true)
+            for (claim, holder) in zip(batch, holders) {
+                guard let holder, holder.reference == claim.holder else { return nil }
+                shortest = min(shortest, holder.remaining ?? shortest)
+            }
+        }
+        return shortest
+    }
+}
+
+extension CacheTier {
+    /// Writes values whose claims are not beside their entries; the version of an entry refuses a late loader.
+    ///
+    /// The tokens of such claims cannot be compared with those in the entries: some are counters, and others are times.
+    func write(withoutTokens writes: [TierWrite], in namespace: String) async throws -> [ClaimedWriteReply] {
+        var writes = writes
+        for index in writes.indices { writes[index].token = 0 }
+        return try await self.write(writes, in: namespace).map { ClaimedWriteReply($0) }
+    }
 }
 
 /// What tells a waiter that a claim has ended.
@@ -45,17 +83,15 @@ package enum ClaimSignal: Sendable {
 /// A tier that keeps claims beside its entries, so that a read can claim the keys that it does not find.
 package protocol ClaimingTier: Sendable {
     /// The claims; `nil` until a read has shown that the server can keep them.
-    var claims: (any ClaimStore)? { get }
+    var claims: (any TierClaimStore)? { get }
     /// The claims for those who only look at them.
-    var visibleClaims: (any ClaimStore)? { get }
-    /// Whether loads use the claims instead of the locks of a store.
-    func replacesLocks(of store: StoreCapabilities) -> Bool
-    /// Writes loaded values, each of which ends the claim that has its token.
-    func writeEndingClaims(_ writes: [TierWrite], in namespace: String) async throws -> [ClaimedWriteReply]
+    var visibleClaims: (any TierClaimStore)? { get }
+    /// Lists the claims of all caches for an operator.
+    func claimedKeys() async throws -> [ClaimedKey]
 }
 
 extension ClaimingTier {
-    package var visibleClaims: (any ClaimStore)? { self.claims }
+    package var visibleClaims: (any TierClaimStore)? { self.claims }
 }
 
 /// How a claim has ended.
@@ -91,6 +127,14 @@ package enum ClaimReply: Sendable {
     case granted(FencingToken, version: UInt64?)
     /// Another claimant has the key; with the reference of its `Holder` if that is known.
     case held(by: String?)
+    /// The server of this key has failed, perhaps after it has granted the claim.
+    case unknown(any Error)
+}
+
+/// The claim of another claimant, with the reference of its `Holder` if that is known.
+package struct AwaitedClaim: Sendable {
+    let key: String
+    let holder: String?
 }
 
 /// The result of a write that ends a claim.
@@ -115,94 +159,4 @@ package struct ClaimedKey: Sendable {
         self.resource = resource
         self.holder = holder
     }
-}
-
-/// One load operation as the holder of claims in a tier.
-package final class Claimant: Sendable, Hashable {
-    /// A claimant as it is stored, in JSON.
-    package struct Record: Codable, Sendable {
-        package let id: RequestID
-        let owner: OwnerID
-        /// The fencing token, unless the store keeps it beside the record.
-        package var token: UInt64?
-
-        /// Decodes a record; `nil` for any other bytes.
-        package static func decode(_ bytes: some Sequence<UInt8>) -> Record? {
-            let bytes = ArraySlice(bytes)
-            return bytes.isEmpty ? nil : try? JSONCacheCodec<Record>().decode(bytes)
-        }
-
-        /// Describes the claim as a lock with the rest of its lease.
-        package func holder(remaining: Duration?) -> Holder {
-            Holder(
-                reference: self.id.reference,
-                owner: self.owner,
-                mode: .exclusive,
-                fencingToken: self.token.map(FencingToken.init(rawValue:)),
-                heldFor: nil,
-                remaining: remaining
-            )
-        }
-    }
-
-    /// The owner of all claimants of a service, which is encoded once.
-    struct Owner: Sendable {
-        let id: OwnerID
-        fileprivate let json: String
-
-        init(_ id: OwnerID) {
-            self.id = id
-            self.json = String(decoding: (try? JSONCacheCodec<OwnerID>().encode(id)) ?? [], as: UTF8.self)
-        }
-    }
-
-    private struct State {
-        var keys: Set<String> = []
-        var replies: [String: ClaimReply] = [:]
-        var awaited: [String] = []
-    }
-
-    package let id: RequestID
-    package let namespace: String
-    package let lease: Duration
-    /// See ``TierReadPurpose/reservation``.
-    package let reservation: Duration
-    /// Its ``Record`` without a token, in one line.
-    package let json: String
-    private let state = Mutex(State())
-
-    init(id: RequestID, owner: Owner, namespace: String, lease: Duration, hardTimeout: Duration) {
-        self.reservation = TierReadPurpose.load(timeout: hardTimeout).reservation ?? hardTimeout
-        self.id = id
-        self.namespace = namespace
-        self.lease = lease
-        self.json = #"{"id":"\#(id.secret)","owner":\#(owner.json)}"#
-    }
-
-    /// The keys that were granted, or requested without a reply.
-    var keys: Set<String> { self.state.withLock { $0.keys } }
-
-    /// Notes keys before they are requested, so that they are released even if the reply is lost.
-    func willRequest(_ keys: [String]) { self.state.withLock { $0.keys.formUnion(keys) } }
-
-    /// Notes the reply for a key; `nil` if a read has found an entry, and has not tried to claim it.
-    func note(_ reply: ClaimReply?, for key: String) {
-        self.state.withLock { state in
-            state.replies[key] = reply
-            if case .granted? = reply { return }
-            state.keys.remove(key)
-        }
-    }
-
-    /// Notes that another process has waited for a claim that has ended, and needs a message.
-    func noteWaiter(for key: String) { self.state.withLock { $0.awaited.append(key) } }
-
-    func takeAwaitedKeys() -> [String] { self.state.withLock { exchange(&$0.awaited, with: []) } }
-
-    /// Returns the last reply for a key.
-    func reply(for key: String) -> ClaimReply? { self.state.withLock { $0.replies[key] } }
-
-    package static func == (one: Claimant, other: Claimant) -> Bool { one === other }
-
-    package func hash(into hasher: inout Hasher) { hasher.combine(self.id) }
 }

@@ -158,6 +158,7 @@ package final class MemoryTier: CacheTier {
     private static let sweepInterval: Duration = .seconds(60)
 
     package let name = "memory"
+    package let keepsLoadLocks = true
     private let clock: any LeaseClock
     private let state: Mutex<State>
 

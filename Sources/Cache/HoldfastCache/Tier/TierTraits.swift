@@ -20,8 +20,6 @@ public struct TierTraits: Sendable {
         package var sizeLimit: (any SizeLimitedTier)?
         /// Whether its keys belong to another program, so that Holdfast keeps no records of its own there.
         package var hasForeignKeys = false
-        /// Whether its server is also a lock store, in which services often have the locks of their loads.
-        package var isLockStore = false
         /// Whether it is the memory of this process.
         package var isInProcess = false
     }

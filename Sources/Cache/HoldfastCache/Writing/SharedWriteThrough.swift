@@ -124,7 +124,7 @@ struct SharedWriteThrough<Key: CacheKey, Value: Sendable> {
     /// Loads have another lock, because they may take long.
     private func lock() async throws -> Lease? {
         let memory = self.cache.memory
-        guard let locks = memory.service.writeLocks else { return nil }
+        guard let locks = memory.service.locks else { return nil }
         // One call cannot do without the lock, because its version has to fit among the tokens of the others.
         guard self.options.coordination == .distributed || memory.options.coordination == .distributed else {
             return nil

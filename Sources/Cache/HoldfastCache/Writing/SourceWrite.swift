@@ -83,7 +83,7 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             do { try await self.renewHoldOff() } catch { self.cache.noteTierFailure(error) }
         }
         defer { renewals.stop() }
-        let token = self.cache.service.writeLocks?.hasLastingTokens == true ? lease?.fencingToken : nil
+        let token = self.cache.service.locks?.hasLastingTokens == true ? lease?.fencingToken : nil
         let version = source.versions.next(token: token, now: self.cache.now)
         try await source.writer.write([CacheChange(key: self.key, action: self.action, version: version)])
     }

@@ -1,6 +1,6 @@
 -- The steps of a claim other than the first one and the write of its value.
 --
--- KEYS: for each key its claim and its outcome. ARGV: a verb, a time in ms, the claimant, and an outcome or ''.
+-- KEYS: for each key its claim and its outcome, or twice the one that is needed. ARGV: a verb, a time in ms, the claimant, and an outcome or ''.
 --   renew     begins the claimant's lease anew
 --   end       ends the claimant's claim, keeps the outcome for the time, and returns 1 if a process waits
 --   status    returns the claimant, the token and the rest of the lease

@@ -1,8 +1,8 @@
 -- Reads entries for a load, and reserves and claims those that have no value.
 --
--- KEYS: the generations of the namespace, and for each key its entry and its claim. ARGV: the last byte to read; how long
--- a key must keep its version, in ms; the minimum of the namespace; the claimant; its lease in ms; 1 to claim keys
--- with a value too, and to fail if that is refused, otherwise 0.
+-- KEYS: for each key its entry and its claim, and perhaps the generations of the namespace. ARGV: the last byte to read;
+-- how long a key must keep its version, in ms; the minimum of the namespace; the claimant; its lease in ms; 1 to claim
+-- keys with a value too, and to fail if that is refused, otherwise 0.
 --
 -- Returns the time and the generations, and for each key its value and the token of the claimant, the other claimant, or nil.
 local reservation, minimum, claimant, insists = tonumber(ARGV[2]), tonumber(ARGV[3]), ARGV[4], ARGV[6] == '1'
@@ -19,12 +19,12 @@ local function claim(key, entry)
   return insists and redis.call('SET', key, value, 'PX', ARGV[5]) and token
 end
 
-local reply = { now, not insists and redis.pcall('GET', KEYS[1]) }
-for at = 2, #KEYS, 2 do
+local reply = { now, #KEYS % 2 == 1 and redis.pcall('GET', KEYS[#KEYS]) }
+for at = 1, #KEYS - 1, 2 do
   local entry, failure = read_entry(KEYS[at])
   if failure then return failure end
   local claims = insists or entry.kind ~= 'V' and entry.kind ~= 'G'
-  reply[at + 1] = reserve(KEYS[at], entry, ARGV[1], claims and reservation or 0, minimum)
-  reply[at + 2] = claims and claim(KEYS[at + 1], entry)
+  reply[at + 2] = reserve(KEYS[at], entry, ARGV[1], claims and reservation or 0, minimum)
+  reply[at + 3] = claims and claim(KEYS[at + 1], entry)
 end
 return reply

@@ -33,9 +33,9 @@ package final class RedisClient: Sendable {
         case any
         /// The master that has the keys of a script call.
         case keys(any ScriptKeys)
-        /// The master that has a slot, for one script call about several locks.
+        /// The master that has a slot, for one script call about several keys.
         ///
-        /// While the slot migrates, the call fails, because the locks can be on different nodes.
+        /// While the slot migrates, the call fails, because the keys can be on different nodes.
         case severalKeys(in: RedisSlot)
         /// The master that has a slot.
         case slot(RedisSlot)
@@ -555,11 +555,10 @@ extension RedisClient {
     ) async throws(LockError) -> Bool {
         guard case .cluster(let cluster) = self.servers else { return false }
         let error = RedisErrorLine(line)
-        let isMigrating = error.kind == "TRYAGAIN" || error.kind == "ASK"
         let (wasRedirected, encoding) = (exchange.route.redirect != nil, exchange.route.encoding)
         exchange.route.reset()
-        if isMigrating, case .severalKeys = exchange.destination { throw error.error }
-        if isMigrating, case .keys(let keys) = exchange.destination {
+        if error.isMigrating, case .severalKeys = exchange.destination { throw error.error }
+        if error.isMigrating, case .keys(let keys) = exchange.destination {
             exchange.route.hops += 1
             guard !wasRedirected, exchange.route.hops <= ClusterRoute.maximumHops else { return false }
             if encoding == .stable, error.kind == "TRYAGAIN" {

@@ -130,8 +130,9 @@ package final class RedisCluster: Sendable {
     package func knownMaster(of slot: RedisSlot?) -> RedisMaster? {
         let address = self.state.withLock { state -> RedisAddress? in
             guard let map = state.map else { return nil }
-            guard let slot else { return map.masters.randomElement() }
-            return map.owner(of: slot)
+            if let slot { return map.owner(of: slot) }
+            let missing = PartialListing.current?.missing ?? []
+            return map.masters.filter { missing.isEmpty || !missing.contains("\($0)") }.randomElement()
         }
         return address.flatMap { try? self.node(at: $0) }
     }
@@ -164,7 +165,7 @@ package final class RedisCluster: Sendable {
         self.state.withLock { $0.map }?.closedHost(of: nil).map { self.noPort(on: $0) }
     }
 
-    /// Returns all masters, in the order of their addresses.
+    /// Returns all masters in the order of their addresses; in a ``PartialListing``, those that answer.
     package func masters() async throws(LockError) -> [RedisMaster] {
         if self.state.withLock({ $0.map }) == nil, let error = await self.refresh(after: Self.shortestPause) {
             throw error
@@ -174,7 +175,12 @@ package final class RedisCluster: Sendable {
         for address in addresses.sorted(by: { ($0.host, $0.port) < ($1.host, $1.port) }) {
             masters.append(try self.node(at: address))
         }
-        return masters
+        guard let listing = PartialListing.current else { return masters }
+        var answering: [RedisMaster] = []
+        for master in masters where await listing.includes("\(master.address)", ifItAnswers: master.answers) {
+            answering.append(master)
+        }
+        return answering
     }
 
     /// Whether the cluster is in use; a closed connection then belonged to a node that lost its slots.

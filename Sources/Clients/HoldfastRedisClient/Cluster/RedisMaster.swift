@@ -40,6 +40,16 @@ package final class RedisMaster: Sendable {
         self.configuration.socketPath ?? (self.connection.found ?? self.address).description
     }
 
+    /// Returns whether the master replies within the timeout, also if that is with a refusal.
+    func answers() async -> Bool {
+        do {
+            _ = try await RedisClient(master: self, configuration: self.configuration).run(["PING"])
+            return true
+        } catch {
+            return error.code != .storeUnavailable
+        }
+    }
+
     /// The channel for messages to this store.
     package var channel: String { self.subscription.messages }
 

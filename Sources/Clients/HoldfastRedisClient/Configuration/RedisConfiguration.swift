@@ -215,11 +215,3 @@ extension RedisConfiguration: CustomStringConvertible, CustomDebugStringConverti
     /// Contains only the description, so that `dump` does not show the password.
     public var customMirror: Mirror { Mirror(self, children: ["address": self.description]) }
 }
-
-extension RedisConfiguration {
-    /// Equal for configurations that name the same server and database.
-    package var serverDigest: UInt64 {
-        let address = self.sentinels?.description ?? self.socketPath ?? "\(self.host):\(self.port)"
-        return FNV1a.hash("\(address)/\(self.database)/\(self.cluster == nil)".utf8)
-    }
-}

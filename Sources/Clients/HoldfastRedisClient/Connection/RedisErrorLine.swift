@@ -130,6 +130,9 @@ package struct RedisErrorLine: Error, Hashable {
     /// Whether the server refuses writes until more replicas are connected.
     package var lacksReplicas: Bool { self.kind == "NOREPLICAS" }
 
+    /// Whether the slot of the keys moves to another node.
+    package var isMigrating: Bool { self.kind == "TRYAGAIN" || self.kind == "ASK" }
+
     /// The error code of the lock scripts for a key with data of another program.
     package static let notALock = "NOTALOCK"
 

@@ -20,7 +20,7 @@ extension Engine {
     private func beginRelease(_ core: LeaseCore) -> Bool {
         let isJoining = self.remove(core)
         let excess = core.validUntil.duration(to: self.now)
-        guard excess > .zero else { return isJoining }
+        guard excess > .zero, !core.isExpendable else { return isJoining }
         self.note(.outlived, with: core)
         if self.isObserved { self.warn(.outlived(core.grant, by: excess)) }
         return isJoining

@@ -390,6 +390,7 @@ final class Engine: Sendable {
     @inline(never)
     func forget(_ core: LeaseCore, because reason: LossReason) {
         self.state.withLock { self.removeLease(core, from: &$0) }.perform()
+        guard !core.isExpendable else { return }
         if reason != .stopped { self.note(.lost, with: core) }
         self.warn(.lost(core.grant, reason: reason, held: core.acquiredAt.duration(to: self.now)))
     }

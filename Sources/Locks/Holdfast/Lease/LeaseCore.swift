@@ -60,6 +60,8 @@ final class LeaseCore: Sendable {
     private let localID: RequestID
     let owner: OwnerID
     let belongsToCache: Bool
+    /// Whether the loss of the lock only repeats a load, and so is no reason for a warning.
+    let isExpendable: Bool
     let lease: Duration
     let acquiredAt: Instant
     let state: Mutex<State>
@@ -75,6 +77,7 @@ final class LeaseCore: Sendable {
         self.localID = localID
         self.owner = request.owner
         self.belongsToCache = request.belongsToCache
+        self.isExpendable = request.isExpendable
         self.lease = timeline.lease
         self.acquiredAt = acquiredAt
         let handles = HandleModes(first: request.mode)

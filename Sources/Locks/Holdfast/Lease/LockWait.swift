@@ -9,7 +9,7 @@ package enum LockWait: Sendable, Hashable {
     /// A resource in an engine.
     case resource(Resource, engine: ObjectIdentifier)
     /// Any lock, because the work runs in another process.
-    case unknown
+    case otherProcess
 
     /// Is told when a request does not get its lock at once.
     ///
@@ -35,13 +35,5 @@ package struct HeldLocks: Sendable {
     /// Returns whether work waits for one of the locks.
     package func block(_ wait: LockWait) -> Bool {
         self.context.locks.contains { wait == .resource($0.resource, engine: ObjectIdentifier($0.engine)) }
-    }
-
-    /// Asks the stores whether a request waits for one of the locks.
-    package func haveWaiters() async -> Bool {
-        for (resource, engine) in self.context.locks {
-            if let status = try? await engine.store.status(of: resource), !status.waiters.isEmpty { return true }
-        }
-        return false
     }
 }

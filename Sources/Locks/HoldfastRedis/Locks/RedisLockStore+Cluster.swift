@@ -122,7 +122,7 @@ extension RedisLockStore {
         let moving = outcomes.indices.filter { index in
             guard outcomes[index].indices.count > 1, case .failure(let error) = outcomes[index].reply
             else { return false }
-            return ["TRYAGAIN", "ASK"].contains((error.underlying as? RedisErrorLine)?.kind)
+            return (error.underlying as? RedisErrorLine)?.isMigrating == true
         }
         if !moving.isEmpty {
             let alone = moving.flatMap { outcomes[$0].indices.map { [$0] } }

@@ -130,11 +130,7 @@ public final class RedisLockStore: LockStore {
     public var executor: (any TaskExecutor)? { self.loopExecutor }
 
     /// All modes, conversions, a queue, lock delays, and information about waits.
-    public var capabilities: StoreCapabilities {
-        var capabilities = Self.capabilities
-        capabilities.serverDigest = self.configuration.serverDigest
-        return capabilities
-    }
+    public var capabilities: StoreCapabilities { Self.capabilities }
 
     private static let capabilities = StoreCapabilities(
         name: "redis",

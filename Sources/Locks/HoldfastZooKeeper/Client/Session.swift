@@ -152,7 +152,7 @@ final class Session: Sendable {
 
     /// Returns whether holders may rely on a session and its nodes until a given time.
     func isKept(epoch: Int, until end: Instant) -> Bool {
-        self.settings.hasExpendableLocks || self.state.withLock { $0.isKept(epoch: epoch, until: end) }
+        self.state.withLock { $0.isKept(epoch: epoch, until: end) }
     }
 
     /// Waits until the leader certainly keeps a session until a given time; all waiting callers share one request.
@@ -497,7 +497,7 @@ final class Session: Sendable {
         }
         for waiter in over { waiter.resume() }
         self.settleConfirmations(at: now)
-        if !self.settings.hasExpendableLocks { self.sendHeartbeat(at: now) }
+        self.sendHeartbeat(at: now)
         self.checkForTLS()
         // If the handle is busy, this check is skipped. The time is then earlier than necessary, which is safe.
         if let seen = handle?.stateUnlessBusy, seen != ZOO_CONNECTED_STATE, seen != ZOO_ASSOCIATING_STATE {

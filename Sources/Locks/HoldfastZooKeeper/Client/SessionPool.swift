@@ -31,8 +31,6 @@ struct SessionSettings: Sendable, Hashable {
     let usesCreatorACL: Bool
     /// A number that differs for stores that do not share their session.
     let group: UInt64
-    /// Whether holders rely on the session without a confirmation of the leader, which spares the heartbeats.
-    var hasExpendableLocks = false
 
     /// The servers, for messages.
     var address: String { self.servers.joined(separator: ",") }

@@ -109,7 +109,7 @@ extension HealthVerdict {
             let (kind, text): (HealthProblem.Kind, String) =
                 switch part {
                 case CachePart.tier.description: (.tierDown, "cannot use the shared tier")
-                case CachePart.locks.description: (.partFailing, "cannot reach the lock store, and loads without locks")
+                case CachePart.locks.description: (.partFailing, "gets no locks for its caches from the lock store")
                 case CachePart.bus.description: (.busSilent, "is cut off from the bus, and learns of changes late")
                 case CachePart.invalidation.description: (.partFailing, "has removals that have not reached the tier")
                 case CachePart.journal.description: (.partFailing, "cannot use its journal")

@@ -48,7 +48,9 @@ package struct GraphCommand: AsyncParsableCommand {
     package init() {}
 
     /// Prints the graph.
-    package func run() async throws {
+    package func run() async throws { try await PartialListing.printing(self.printGraph) }
+
+    private func printGraph() async throws {
         let pattern = ResourcePattern(shown: self.pattern)
         let statuses = try await self.storage.withExistingStore { service, _ in
             try await service.found(pattern)

@@ -95,9 +95,14 @@ package struct TopCommand: AsyncParsableCommand {
                 try await withLockService(store: store) { service in
                     var loop = loop
                     loop.locks = {
-                        try await service.survey(pattern).reduce(into: []) {
+                        let showsLoads = hasCaches && pattern.mayMatchLoads
+                        // The line on health tells if the tier fails.
+                        async let claims = showsLoads ? try? opened.caches(of: storage, bus: bus).claims() : nil
+                        var statuses: [ResourceStatus] = try await service.survey(pattern).reduce(into: []) {
                             if !LockService.isProbe($1.resource) { $0.append($1) }
                         }
+                        statuses.add(claims: await claims ?? [], matching: pattern)
+                        return statuses
                     }
                     let setup = Observations.setup(of: service)
                     loop.observe = {

@@ -17,7 +17,7 @@ extension StoreOptions {
         if second == nil, url.scheme == "file" || !url.keepsLocks { own.append(try await Self.checkTier(at: url)) }
         let caches = own.contains { $0.severity == .problem } ? nil : try self.cacheOperator(bus: nil)
         if let second, let caches { own.append(try await Self.check(caches.tier, at: second)) }
-        if let caches { own += try self.singleServer(of: caches.tier) }
+        if let caches { own += try self.singleServer(of: caches.tier) + (await Self.masters(of: caches)) }
         var found: Doctor.Examination
         if url.keepsLocks, url.scheme != "file" || missingFile == nil {
             let store = try StoreFactory.make(url)
@@ -60,6 +60,16 @@ extension StoreOptions {
         guard let server else { return [] }
         let advice = "to survive its loss, give the services a Redis Sentinel or Cluster as the URL of their caches"
         return [Finding(name: "shared caches", value: "depend on the single server \(server)", advice: advice)]
+    }
+
+    /// Names the masters of a cluster that have the generations of caches, which each read of those caches needs.
+    private static func masters(of caches: TierOperator) async -> [Finding] {
+        guard let tier = caches.tier as? RedisCacheTier, tier.connection.configuration.cluster != nil else { return [] }
+        let names = await PartialListing().run { await caches.namesOfSharedCaches() }
+        let byMaster = Dictionary(grouping: names) { tier.masterOfGenerations(in: $0) ?? "that has no node" }
+        return byMaster.sorted { $0.key < $1.key }.map { master, names in
+            Finding(name: "shared caches", value: "\(names.joined(separator: ", ")) depend on the master \(master)")
+        }
     }
 
     /// The ACL rule of a user that takes locks and keeps caches.

@@ -15,10 +15,10 @@ extension StoreOptions {
     package func openIfEvicting() async throws -> (any LockStore)? {
         let url = try self.url()
         guard case .redis = url, let strict = try url.shared.lockStore(),
-            let lenient = try url.shared.lockStore(forLoads: true),
+            let lenient = try url.shared.lockStore(forCaches: true),
             await Self.error(of: strict)?.code == .storeRefused, await Self.error(of: lenient) == nil
         else { return nil }
-        return try url.shared.lockStore(forLoads: true)
+        return try url.shared.lockStore(forCaches: true)
     }
 
     private static func error(of store: any LockStore) async -> LockError? {

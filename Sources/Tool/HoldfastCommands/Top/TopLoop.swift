@@ -100,8 +100,10 @@ struct TopLoop: Sendable {
 
     /// Reads the caches or the locks.
     private func read(caches isCaches: Bool) async throws -> TopState.Event {
-        guard isCaches else { return .read(try await self.locks(), at: BootTime.now, clock: WallClock.timeOfDay) }
-        return .caches(try await self.caches(), clock: WallClock.timeOfDay)
+        if isCaches { return .caches(try await self.caches(), clock: WallClock.timeOfDay) }
+        let listing = PartialListing()
+        let locks = try await listing.run(self.locks)
+        return .read(locks, at: BootTime.now, clock: WallClock.timeOfDay, warning: listing.warning)
     }
 
     private func result(ofCaches isCaches: Bool) async -> TopState.Event {

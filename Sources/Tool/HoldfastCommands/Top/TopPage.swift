@@ -52,7 +52,7 @@ package struct TopPage: Sendable {
         if let wait = overview.oldestWait { parts[1] += " (up to \(DurationText.short(wait)))" }
         if !overview.deadlocks.isEmpty { parts.append(count(overview.deadlocks.count, of: "deadlock").uppercased()) }
         if let rate = state.history.rate() { parts.append("\(Self.decimal(rate)) acquired/s") }
-        return parts.joined(separator: ", ")
+        return (state.warning.map { "\($0); " } ?? "") + parts.joined(separator: ", ")
     }
 
     private static func decimal(_ number: Double) -> String {

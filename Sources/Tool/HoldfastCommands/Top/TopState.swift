@@ -21,7 +21,8 @@ package struct TopState: Sendable {
         ///
         /// - `at`: The time since boot in nanoseconds.
         /// - `clock`: The time of day.
-        case read([ResourceStatus], at: Int64, clock: String)
+        /// - `warning`: Why the locks are only a part of the store.
+        case read([ResourceStatus], at: Int64, clock: String, warning: String? = nil)
         /// The caches were read at a time of day.
         case caches(CacheOverview, clock: String)
         /// The health was checked.
@@ -77,6 +78,8 @@ package struct TopState: Sendable {
     package private(set) var problem: String?
     /// The last verdict on health; `nil` before the first one.
     private(set) var health: HealthVerdict?
+    /// Why the locks of the last read are only a part of the store.
+    private(set) var warning: String?
     private(set) var cover: Cover?
     private(set) var history = LockHistory()
 
@@ -108,8 +111,9 @@ package struct TopState: Sendable {
             guard !self.isReading, !self.isPaused else { return [] }
             self.isReading = true
             return [self.showsCaches ? .readCaches : .read]
-        case .read(let resources, let time, let clock):
+        case .read(let resources, let time, let clock, let warning):
             self.isReading = false
+            self.warning = warning
             self.problem = nil
             if !self.isPaused { self.update(resources, at: time, clock: clock) }
             return []

@@ -51,7 +51,9 @@ extension Judge {
 
     /// A slow store can let the refresh of a stale row time out, which no client sees.
     private func slowRefreshes(of row: History.RowID, among loads: [History.Load]) -> [Reason] {
-        guard self.slowStore.letsLoadTimeOut(isOfPage: Shop.tablesOfPage.contains(row.table)) else { return [] }
+        guard self.slowStore.letsLoadTimeOut(at: Shop.tablesOfPage.contains(row.table) ? "/pages" : "/rows") else {
+            return []
+        }
         return zip(loads, loads.dropFirst()).compactMap { before, refresh in
             let time = refresh.time...refresh.time
             let isStale = (Self.shortestLife..<Shop.timeToLive + Shop.staleTime).contains(refresh.time - before.time)

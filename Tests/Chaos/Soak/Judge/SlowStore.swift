@@ -8,10 +8,10 @@ import ShopAPI
 struct SlowStore {
     /// The request, the fencing token that Redlock writes back, and the release.
     private static let callsOfLock = 3
-    /// A read, two calls for the lock, a second read, and the write; first by another process that then gives up.
-    ///
-    /// Each read is two calls, because the entries have tags.
-    private static let callsOfMiss = 2 * 7
+    /// A read of the entry and one of its tags, the claim, and the write; first by another process that then gives up.
+    private static let callsOfMiss = 2 * 4
+    /// The cache of the sales is guarded by a lock, which takes two calls and a second read with its tags.
+    private static let callsOfMissUnderLock = 2 * 7
     /// A read, a reservation and a write, for a session or for the record of a payment or message.
     private static let callsOfRecord = 3
     /// The invalidation and the message, each behind that of the previous change.
@@ -32,9 +32,10 @@ struct SlowStore {
     var timeOfBooking: Double { self.time(ofCalls: 3 * Self.callsOfLock + Self.callsOfRecord) }
 
     /// Returns whether a load can reach its timeout; the miss of a page contains a miss for each of its rows.
-    func letsLoadTimeOut(isOfPage: Bool) -> Bool {
-        let misses = isOfPage ? 1 + Shop.tablesOfPage.count : 1
-        return self.time(ofCalls: misses * Self.callsOfMiss) >= Shop.loadTimeout
+    func letsLoadTimeOut(at path: String) -> Bool {
+        let misses = path.hasPrefix("/pages") ? 1 + Shop.tablesOfPage.count : 1
+        let calls = path == "/sales" ? Self.callsOfMissUnderLock : Self.callsOfMiss
+        return self.time(ofCalls: misses * calls) >= Shop.loadTimeout
     }
 
     /// Returns whether a payment can wait too long for an account that a number of payments want at the same time.
@@ -73,7 +74,7 @@ extension Judge {
     private func roundTripsExplain(_ call: History.Call, among calls: [History.Call]) -> Bool {
         let request = call.request
         if request.method == "GET" {
-            return self.slowStore.letsLoadTimeOut(isOfPage: request.path.hasPrefix("/pages"))
+            return self.slowStore.letsLoadTimeOut(at: request.path)
                 && calls.contains { Self.mayHaveStartedLoad($0, thatTimedOutFor: call) }
         }
         guard request.key != nil else { return false }

@@ -107,6 +107,28 @@ struct ClusterCacheTests {
         }
     }
 
+    @Test(arguments: [true, false])
+    func `a key is read and loaded while the slot of its entry is open`(isStored: Bool) async throws {
+        let servers = try await SharedRedisServers.cluster.value
+        let prefix = SharedServers.uniqueName("open") + ":"
+        try await withCacheService(tier: CacheEntry.tier(servers.url + "?timeout=3s", prefix: prefix)) { service in
+            let cache = try service.sharedCache("c", of: String.self, keyedBy: String.self) {
+                $0.options.consistency = .confirmed
+            }
+            _ = try await cache.value(for: "first") { "" }
+            if isStored { try await cache.set("stored", for: "k") }
+            let source = try servers.owner(of: prefix + "c:k")
+            let masters = try (0..<20).compactMap { try servers.owner(of: "\($0)") }
+            try await servers.move(slotOf: prefix + "c:k", to: #require(masters.first { $0 !== source })) {
+                for loaded in ["loaded", "again"] {
+                    let value = try await cache.value(for: "k") { loaded }
+                    #expect(value == (isStored ? "stored" : "loaded"))
+                }
+                #expect(service.failures.isEmpty)
+            }
+        }
+    }
+
     @Test(.row("R12"))
     func `cache entries and invalidations stay available during a slot migration`() async throws {
         let servers = try await RedisClusterServers()

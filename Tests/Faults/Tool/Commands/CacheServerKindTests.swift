@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CommandTestSupport
+import HoldfastCache
 import HoldfastCommands
+import HoldfastRedisCache
 import HoldfastSupport
 import HoldfastSystem
 import HoldfastTestSupport
@@ -46,6 +48,38 @@ struct CacheServerKindTests {
             #expect(result.status == 69 && result.output.isEmpty, "\(words)")
             #expect(result.errors.contains("it is a node of a cluster; write redis+cluster://"), "\(result.errors)")
         }
+    }
+
+    @Test func `while a master of a cluster is gone, commands show the others and say so`() async throws {
+        let directory = try TestDirectory()
+        let servers = try await RedisClusterServers(nodeTimeout: .seconds(600))
+        let url = servers.url + "?timeout=3s"
+        func run(_ words: String...) async throws -> HoldfastProcess.Result {
+            try await HoldfastProcess.run(words, in: directory, variables: ["HOLDFAST_STORE": url])
+        }
+        let victim = try #require(try servers.owner(of: "{prices}"))
+        let names = try (0..<20).map { "name\($0)" }.filter { try servers.owner(of: "{\($0)}") !== victim }
+        let key = try #require(try names.first { try servers.owner(of: "hfc:prices:\($0)") !== victim })
+        let tier = try RedisCacheTier(RedisCacheConnection(url: url))
+        try await withCacheService(tier: tier) {
+            try await $0.sharedCache("prices", of: Int.self, keyedBy: String.self).set(1, for: key)
+        }
+        #expect(try await run("acquire", names[0], "--lease", "50s").status == 0)
+        #expect(try await run("doctor").output.contains("prices depend on the master 127.0.0.1:\(victim.port)"))
+        let whole = try await run("ls")
+        #expect(whole.status == 0 && !whole.errors.contains("partial"))
+
+        victim.kill()
+        let warning = "the list is partial: no answer from 127.0.0.1:\(victim.port)"
+        for (result, name) in [
+            (try await run("ls"), names[0]), (try await run("graph"), names[0]), (try await run("jobs"), ""),
+            (try await run("cache", "stats"), "prices"),
+        ] {
+            #expect(result.status == 69 && result.errors.contains(warning), "\(result.errors)")
+            #expect(name.isEmpty || result.output.contains(name), "\(result.output)")
+        }
+        let top = try await run("top", "--count", "1")
+        #expect(top.output.contains(warning) && top.output.contains(names[0]), "\(top.output) \(top.errors)")
     }
 
     @Test("cache commands work behind Sentinel, and report which server responds")

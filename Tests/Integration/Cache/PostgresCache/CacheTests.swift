@@ -73,7 +73,7 @@ struct CacheTests {
                 )
             }
             #expect(locks == ["c.e.k"])
-            #expect(service.caches.writeLocks?.hasLastingTokens == true)
+            #expect(service.caches.locks?.hasLastingTokens == true)
         }
     }
     #else

@@ -13,7 +13,7 @@ import Testing
 @Suite("The round trips of a load on Redis", .timeLimit(.minutes(15)))
 struct RoundTripTests {
     enum Locks: CaseIterable {
-        case sameServer, inTier, otherDatabase
+        case sameServer, inTier, otherDatabase, guardingLoads
     }
 
     private func withCache(
@@ -22,12 +22,14 @@ struct RoundTripTests {
         _ body: @escaping @Sendable (SharedCache<String, String>) async throws -> Void
     ) async throws {
         func url(_ database: Int) -> String { "redis://127.0.0.1:\(port)/\(database)?timeout=60s" }
-        let tier = try RedisCacheTier(RedisCacheConnection(url: url(0)), keepsLoadLocks: kind == .inTier)
+        let tier = try RedisCacheTier(RedisCacheConnection(url: url(0)))
         try await withLockService(store: RedisLockStore(url: url(kind == .otherDatabase ? 1 : 0))) { locks in
             try await withCacheService(configuration: .quiet, tier: tier, locks: kind == .inTier ? nil : locks) {
                 service in
                 let cache = try service.sharedCache("c", of: String.self, keyedBy: String.self) {
-                    ($0.options.hardTimeout, $0.loadLease) = (.seconds(600), .seconds(600))
+                    $0.options.hardTimeout = .seconds(600)
+                    $0.loadLease = .seconds(600)
+                    $0.guardsLoadsWithLocks = kind == .guardingLoads
                 }
                 _ = try await cache.value(for: SharedServers.uniqueName()) { "loads the scripts" }
                 try await body(cache)
@@ -45,14 +47,14 @@ struct RoundTripTests {
             for key in ["missing", "invalidated", "removed"] {
                 let before = cache.statistics().tierReadTimes.count
                 #expect(try await cache.value(for: key) { "new" } == "new")
-                #expect(cache.statistics().tierReadTimes.count - before == (locks == .otherDatabase ? 2 : 1))
+                #expect(cache.statistics().tierReadTimes.count - before == (locks == .guardingLoads ? 2 : 1))
                 #expect(try await cache.get(key, consistency: .confirmed) == "new")
             }
         }
         withExtendedLifetime(server) {}
     }
 
-    @Test(arguments: [Locks.sameServer, .inTier])
+    @Test(arguments: [Locks.sameServer, .inTier, .otherDatabase])
     func `a miss is two scripts, and leaves only its entry`(_ locks: Locks) async throws {
         let server = try await RedisServer()
         try await self.withCache(at: server.port, locks: locks) { cache in
@@ -133,7 +135,9 @@ struct RoundTripTests {
         let stopped = try await withLockService(store: MemoryStore()) { $0 }
         let tier = try CacheEntry.tier("redis://127.0.0.1:\(server.port)?timeout=60s")
         try await withCacheService(configuration: .quiet, tier: tier, locks: stopped) { service in
-            let cache = try service.sharedCache("c", of: String.self, keyedBy: String.self)
+            let cache = try service.sharedCache("c", of: String.self, keyedBy: String.self) {
+                $0.guardsLoadsWithLocks = true
+            }
             _ = try await cache.value(for: "k") {
                 // Another process removes the key, and the server evicts the tombstone.
                 _ = try RedisServer.execute(["DEL", "hfc:c:k"], port: server.port)

@@ -9,6 +9,7 @@ import HoldfastPostgres
 import HoldfastPostgresCache
 import HoldfastRedis
 import HoldfastRedisCache
+import HoldfastSupport
 import HoldfastTestSupport
 import HoldfastTesting
 import PostgresTestSupport
@@ -19,41 +20,51 @@ import TierTestSupport
 
 @Suite("The claims of loads on each tier", .timeLimit(.minutes(15)))
 struct ClaimTests {
-    enum Server: String, CaseIterable { case memory, file, redis, evictingRedis, postgres, memcached, nats, hazelcast }
+    enum Server: String, CaseIterable {
+        case memory, file, redis, evictingRedis, cluster, shards, postgres, memcached, nats, hazelcast
+    }
     enum Locks { case absent, sameServer, otherServer }
+    enum Location { case entry, record, lock }
 
-    /// A service, where its claims are, and how often a miss reads its entry.
+    /// A service, and where its claims are.
     struct Row: Sendable {
         let server: Server
         var locks = Locks.absent
         var isWrapped = false
-        let location: String?
-        let reads: Int
+        var asksForLocks = false
+        let location: Location?
     }
 
     private static let table = [
-        Row(server: .memory, location: nil, reads: 1),
-        Row(server: .memory, locks: .otherServer, location: "lock", reads: 2),
-        Row(server: .file, location: "record", reads: 1),
-        Row(server: .file, locks: .otherServer, location: "lock", reads: 2),
-        Row(server: .redis, location: "entry", reads: 1),
-        Row(server: .redis, locks: .sameServer, location: "entry", reads: 1),
-        Row(server: .redis, locks: .otherServer, location: "lock", reads: 2),
-        Row(server: .redis, locks: .sameServer, isWrapped: true, location: "lock", reads: 2),
-        Row(server: .evictingRedis, location: "entry", reads: 1),
-        Row(server: .evictingRedis, isWrapped: true, location: "record", reads: 1),
-        Row(server: .evictingRedis, locks: .sameServer, location: "entry", reads: 1),
-        Row(server: .postgres, location: "entry", reads: 1),
-        Row(server: .postgres, locks: .sameServer, location: "entry", reads: 1),
-        Row(server: .postgres, locks: .otherServer, location: "lock", reads: 2),
-        Row(server: .postgres, isWrapped: true, location: "record", reads: 1),
-        Row(server: .postgres, locks: .sameServer, isWrapped: true, location: "record", reads: 1),
-        Row(server: .memcached, location: "record", reads: 1),
-        Row(server: .memcached, isWrapped: true, location: "record", reads: 1),
-        Row(server: .memcached, locks: .otherServer, location: "lock", reads: 2),
-        Row(server: .nats, location: "record", reads: 1),
-        Row(server: .hazelcast, location: "record", reads: 1),
+        Row(server: .memory, location: nil),
+        Row(server: .memory, locks: .otherServer, location: .lock),
+        Row(server: .file, location: .record),
+        Row(server: .file, locks: .otherServer, location: .record),
+        Row(server: .redis, location: .entry),
+        Row(server: .redis, locks: .sameServer, location: .entry),
+        Row(server: .redis, locks: .otherServer, location: .entry),
+        Row(server: .redis, locks: .sameServer, asksForLocks: true, location: .lock),
+        Row(server: .redis, locks: .sameServer, isWrapped: true, location: .record),
+        Row(server: .evictingRedis, location: .entry),
+        Row(server: .evictingRedis, isWrapped: true, location: .record),
+        Row(server: .evictingRedis, locks: .sameServer, location: .entry),
+        Row(server: .cluster, locks: .otherServer, location: .entry),
+        Row(server: .shards, locks: .otherServer, location: .entry),
+        Row(server: .shards, locks: .otherServer, asksForLocks: true, location: .lock),
+        Row(server: .postgres, location: .entry),
+        Row(server: .postgres, locks: .sameServer, location: .entry),
+        Row(server: .postgres, locks: .otherServer, location: .entry),
+        Row(server: .postgres, locks: .sameServer, asksForLocks: true, location: .lock),
+        Row(server: .postgres, isWrapped: true, location: .record),
+        Row(server: .postgres, locks: .sameServer, isWrapped: true, location: .record),
+        Row(server: .memcached, location: .record),
+        Row(server: .memcached, isWrapped: true, location: .record),
+        Row(server: .memcached, locks: .otherServer, location: .record),
+        Row(server: .nats, location: .record),
+        Row(server: .hazelcast, location: .record),
     ]
+
+    private static let cluster = SharedResource { try await RedisClusterServers(nodeTimeout: .seconds(60)) }
 
     private let name = SharedServers.uniqueName()
 
@@ -70,6 +81,13 @@ struct ClaimTests {
             let url = redis.url + "?timeout=60s&eviction=allow"
             try await work(RedisCacheTier(RedisCacheConnection(url: url)), RedisLockStore(url: url))
             withExtendedLifetime(redis) {}
+        case .cluster:
+            try await work(RedisCacheTier(RedisCacheConnection(url: Self.cluster.value.url + "?timeout=60s")), nil)
+        case .shards:
+            let servers = [try await RedisServer(), try await RedisServer()]
+            let shards = try servers.map { try ShardedTier.Shard(RedisCacheConnection(url: $0.url + "?timeout=60s")) }
+            try await work(ShardedTier(shards), nil)
+            withExtendedLifetime(servers) {}
         case .postgres:
             let pool = try PostgresPool(url: await PostgresRoute.direct.url())
             try await work(PostgresCacheTier(pool), PostgresLockStore(pool))
@@ -80,7 +98,7 @@ struct ClaimTests {
     }
 
     @Test(arguments: table)
-    func `a load has one claim, which explain finds`(row: Row) async throws {
+    func `a load has one claim, which explain and operators find`(row: Row) async throws {
         try await self.with(row.server) { tier, store in
             try await withLockService(store: (row.locks == .sameServer ? store : nil) ?? MemoryStore()) { locks in
                 // A load waits only a second for the locks of a tier without a timeout, unless time stands still.
@@ -89,41 +107,45 @@ struct ClaimTests {
                     locks: row.locks == .absent ? nil : locks,
                     clock: ManualClock()
                 )
-                try await withCacheService(service) { try await self.check(row, in: $0) }
+                try await withCacheService(service) { try await self.check(row, in: $0, tier: tier) }
             }
         }
     }
 
-    private func check(_ row: Row, in service: CacheService) async throws {
+    private func check(_ row: Row, in service: CacheService, tier: any CacheTier) async throws {
         let cache = try service.sharedCache(self.name, of: Int.self, keyedBy: String.self) {
             $0.loadLease = .seconds(900)
+            $0.guardsLoadsWithLocks = row.asksForLocks
         }
-        _ = try await cache.value(for: "first") { 0 }
+        // Each shard shows with its first load that it can keep claims.
+        for key in 0..<20 { _ = try await cache.value(for: "first \(key)") { 0 } }
         let before = cache.statistics().tierReadTimes.count
-        _ = try await cache.value(for: "k") { context in
-            let tokens = await cache.explain("k").lock?.holders.map(\.fencingToken)
+        let key = "k:{a}/b"
+        let resource = Resource(loadOf: key, in: self.name)
+        _ = try await cache.value(for: key) { context in
+            let tokens = await cache.explain(key).lock?.holders.map(\.fencingToken)
             #expect(tokens == row.location.map { _ in [context.fencingToken] })
+            let locator = ClaimLocator(tier: tier)
+            let isInTier = row.location == .entry || row.location == .record
+            #expect(try await (locator.claim(inPlaceOf: resource) != nil) == isInTier)
+            if row.server != .memcached {
+                #expect(try await locator.allClaims().contains { $0.resource == resource } == isInTier)
+            }
+            let record = try await locator.records?.holders(of: [key], in: self.name, isWaiting: false)[0]
+            #expect((record != nil) == (row.location == .record))
+            #expect(try await (service.locks?.status(of: resource).isFree == false) == (row.location == .lock))
             return 1
         }
-        let location: String? =
-            switch service.claims?.location {
-            case .lockService?: "lock"
-            case .entries?: "entry"
-            case .entriesAndLocks?: "entry and lock"
-            case .records?: "record"
-            case nil: nil
-            }
-        #expect(location == row.location)
-        #expect(Int(cache.statistics().tierReadTimes.count - before) == row.reads)
-        try await eventually { await cache.explain("k").lock?.holders.isEmpty ?? true }
+        #expect(cache.statistics().tierReadTimes.count - before == (row.location == .lock ? 2 : 1))
+        try await eventually { await cache.explain(key).lock?.holders.isEmpty ?? true }
     }
 
-    @Test(arguments: [Server.memory, .evictingRedis, .postgres, .memcached, .nats, .hazelcast])
+    @Test(arguments: [Server.memory, .evictingRedis, .cluster, .shards, .postgres, .memcached, .nats, .hazelcast])
     func `a claim excludes others until it ends or expires, and leaves its outcome`(server: Server) async throws {
         try await self.with(server) { tier, _ in
             _ = try await tier.read([], in: self.name)
             let locator = ClaimLocator(tier: tier)
-            let store: any ClaimStore = try tier.traits.claims?.visibleClaims ?? #require(locator.records)
+            let store: any TierClaimStore = tier.traits.claims?.visibleClaims ?? locator.store
             func claimant(_ number: UInt64, lease: Duration = .seconds(900)) -> Claimant {
                 Claimant(
                     id: RequestID(high: number << 32, low: 1),

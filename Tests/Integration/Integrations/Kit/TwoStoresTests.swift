@@ -26,6 +26,12 @@ struct TwoStoresTests {
         func release() { self.released.store(true, ordering: .relaxed) }
     }
 
+    private var guardingWithLocks: HoldfastConfiguration {
+        var configuration = HoldfastConfiguration()
+        configuration.caches.guardsLoadsWithLocks = true
+        return configuration
+    }
+
     private func prices(in caches: CacheService, loadLease: Duration = .seconds(50)) throws -> SharedCache<String, Int>
     {
         try caches.sharedCache("prices") {
@@ -79,7 +85,7 @@ struct TwoStoresTests {
     @Test func `an outage of the locks of loads is reported, and ends without a further load`() async throws {
         let proxy = try await FaultProxy(to: SharedServers.redis.value.port, isFramed: false)
         let locks = "redis://127.0.0.1:\(proxy.port)?prefix=\(SharedServers.uniqueName()):"
-        try await withHoldfast(url: locks, cachesURL: "memory:") { holdfast in
+        try await withHoldfast(url: locks, cachesURL: "memory:", configuration: self.guardingWithLocks) { holdfast in
             let prices = try self.prices(in: holdfast.caches)
             proxy.refuse()
             for key in ["a", "b", "c"] { #expect(try await prices.value(for: key) { 1 } == 1) }
@@ -88,6 +94,27 @@ struct TwoStoresTests {
             try await eventually { holdfast.caches.report().locks == .closed }
             #expect(holdfast.caches.failures[.locks] == nil)
         }
+    }
+
+    @Test(arguments: [false, true])
+    func `a full lock store fails the part locks only if it guards the loads`(guardsLoads: Bool) async throws {
+        let server = try await RedisServer()
+        let caches = try await RedisSandbox().url()
+        let configuration = guardsLoads ? self.guardingWithLocks : HoldfastConfiguration()
+        try await withHoldfast(url: server.url + "?timeout=60s", cachesURL: caches, configuration: configuration) {
+            let prices = try self.prices(in: $0.caches)
+            try server.execute("CONFIG", "SET", "maxmemory", "1")
+            #expect(try await prices.value(for: "tea") { 1 } == 1)
+            #expect(prices.statistics().unlockedFills == (guardsLoads ? 1 : 0))
+            #expect(($0.caches.failures[.locks] != nil) == guardsLoads)
+        }
+    }
+
+    @Test func `a cache that asks for locks is refused by a service without them`() async throws {
+        let service = try CacheService(configuration: self.guardingWithLocks.caches, tier: MemoryCacheTier())
+        let error = #expect(throws: CacheError.self) { try self.prices(in: service) }
+        #expect(error?.message.contains("guardsLoadsWithLocks") == true)
+        _ = try service.sharedCache("own", of: Int.self, keyedBy: Int.self) { $0.guardsLoadsWithLocks = false }
     }
 
     #if ZooKeeper && os(Linux)
@@ -119,19 +146,19 @@ struct TwoStoresTests {
                 try await eventually { try self.hasAwaitedClaim(in: redis) || other.cached("tea") != nil }
                 held.release()
                 #expect(try await [mine, theirs] == [1, 1])
-                #expect(one.statistics().unlockedFills == 1)
+                #expect(one.statistics().unlockedFills == 0)
             }
         }
     }
 
-    @Test func `a load waits for a process that has only the lock in ZooKeeper`() async throws {
+    @Test func `a load that ZooKeeper guards waits for the holder of its lock`() async throws {
         let locks = try await self.url(ofZooKeeperAt: SharedServers.zooKeeper.value.port)
         let caches = try await RedisSandbox().url()
-        try await withHoldfast(url: locks, cachesURL: caches) { holdfast in
+        try await withHoldfast(url: locks, cachesURL: caches, configuration: self.guardingWithLocks) { holdfast in
             let prices = try self.prices(in: holdfast.caches)
             let lease = try await holdfast.locks.acquire("cache/prices/tea")
             async let price = prices.value(for: "tea") { 2 }
-            try await eventually { try await holdfast.locks.status(of: "cache/prices/tea").waiters.count == 1 }
+            try await eventually { prices.statistics().tierReadTimes.count > 1 }
             #expect(prices.statistics().loads == 0)
             try await withHoldfast(url: caches) { _ = try await self.prices(in: $0.caches).set(1, for: "tea") }
             await lease.release()
@@ -140,7 +167,7 @@ struct TwoStoresTests {
         }
     }
 
-    @Test func `ZooKeeper has the locks and guards the loads, and Redis has the entries`() async throws {
+    @Test func `ZooKeeper has the locks, and Redis has the entries and their claims`() async throws {
         let locks = try await self.url(ofZooKeeperAt: SharedServers.zooKeeper.value.port)
         let redis = try await RedisSandbox()
         let caches = redis.url()
@@ -151,7 +178,7 @@ struct TwoStoresTests {
                 async let mine = one.value(for: "tea") { try await held.load() }
                 try await held.awaitBegin()
                 async let theirs = other.value(for: "tea") { 2 }
-                #expect(try await second.locks.status(of: "cache/prices/tea").holders.count == 1)
+                #expect(try await second.locks.status(of: "cache/prices/tea").isFree)
                 try await eventually { try self.hasAwaitedClaim(in: redis) }
                 held.release()
                 #expect(try await [mine, theirs] == [1, 1])
@@ -193,11 +220,14 @@ struct TwoStoresTests {
         }
     }
 
-    @Test func `after a move of the locks to ZooKeeper, loads replace the entries from before`() async throws {
+    @Test(arguments: [false, true])
+    func `after a move of the locks to ZooKeeper, loads replace the entries from before`(guardsLoads: Bool) async throws
+    {
         let locks = try await self.url(ofZooKeeperAt: SharedServers.zooKeeper.value.port)
         let caches = try await RedisSandbox().url()
         try await withHoldfast(url: caches) { _ = try await self.prices(in: $0.caches).value(for: "tea") { 1 } }
-        try await withHoldfast(url: locks, cachesURL: caches) { holdfast in
+        let configuration = guardsLoads ? self.guardingWithLocks : HoldfastConfiguration()
+        try await withHoldfast(url: locks, cachesURL: caches, configuration: configuration) { holdfast in
             let prices = try self.prices(in: holdfast.caches)
             try await prices.invalidate(tag: "all")
             #expect(try await prices.value(for: "tea") { 2 } == 2)

@@ -132,18 +132,14 @@ struct RuleTests {
             told.withLock { $0.append("\(token) \(generation) \(isWritten)") }
         }
         func write(_ payload: [UInt8], seen version: UInt64, token: UInt64) async throws -> TierWriteReply? {
-            try await tier.write(
-                [
-                    TierWrite(
-                        key: DemoTier.key,
-                        payload: payload,
-                        timeToLive: .seconds(1),
-                        condition: .version(version),
-                        token: token
-                    )
-                ],
-                in: "demo"
-            ).first
+            tier.token.store(token, ordering: .relaxed)
+            let write = TierWrite(
+                key: DemoTier.key,
+                payload: payload,
+                timeToLive: .seconds(1),
+                condition: .version(version)
+            )
+            return try await tier.write([write], in: "demo").first
         }
         #expect(try await tier.content() == .empty)
         #expect(try await tier.read([DemoTier.key], in: "demo").entries == [.absent])

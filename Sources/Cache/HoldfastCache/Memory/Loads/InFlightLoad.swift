@@ -368,6 +368,18 @@ struct LockWaits: Sendable, ~Copyable {
         for wait in waits { observer(wait) }
     }
 
+    /// The end of a message about a timeout, which names what the load has waited for; empty if it has not waited.
+    var causeOfTimeout: String {
+        let waits = self.state.withLock { $0.waits }
+        let locks = waits.compactMap { wait in if case .resource(let lock, _) = wait { lock.name } else { nil } }
+        if let lock = locks.min() {
+            return
+                "; the loader has waited for the lock \(lock), whose holder may wait for this load in another process"
+        }
+        guard waits.contains(.otherProcess) else { return "" }
+        return "; it has waited for a loader in another process, which must not take a lock that a reader holds"
+    }
+
     /// Stops telling a caller.
     func removeObserver(_ caller: Int) { self.state.withLock { $0.observers[caller] = nil } }
 }

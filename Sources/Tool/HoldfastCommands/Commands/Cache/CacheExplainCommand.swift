@@ -73,8 +73,8 @@ package struct CacheExplainCommand: AsyncParsableCommand {
     /// The state of the lock, or the reason why it cannot be read: the entry is explained in both cases.
     private func lock(of key: String, in inspector: TierInspector) async throws -> EntryExplanation.Lock {
         let claim = try await inspector.lockInTier(of: key)
-        // With a second URL, the store of the locks guards the loads, whatever the tier could do.
-        if let claim, try !claim.isFree || self.target.storage.secondURL() == nil { return .seen(claim) }
+        guard claim.isFree else { return .seen(claim) }
+        // A cache may guard its loads with locks.
         let resource = Resource(loadOf: key, in: inspector.namespace)
         let url = try self.target.storage.url()
         var configuration: RedisConfiguration?
@@ -83,7 +83,7 @@ package struct CacheExplainCommand: AsyncParsableCommand {
         case .redis(let text) where !RedisQuorumConfiguration.names(severalIn: text):
             configuration = try RedisConfiguration(url: text, defaultTimeout: CacheParts.operatorTimeout)
         case .redis, .postgres, .zookeeper: break
-        default: return claim.map { .seen($0) } ?? .unknown("the locks are in another store")
+        default: return .seen(claim)
         }
         // The command takes no lock.
         configuration?.allowsEviction = true

@@ -3,6 +3,7 @@
 package import ArgumentParser
 import HoldfastCache
 import HoldfastConsole
+import HoldfastCore
 import HoldfastOperators
 import HoldfastRedisCache
 import HoldfastSupport
@@ -41,7 +42,9 @@ package struct CacheStatsCommand: AsyncParsableCommand {
     package init() {}
 
     /// Counts the entries and prints the statistics.
-    package func run() async throws {
+    package func run() async throws { try await PartialListing.printing(self.printStatistics) }
+
+    private func printStatistics() async throws {
         let url = try self.storage.cachesURL()
         let tier = try CacheParts.make(url, timeout: CacheParts.operatorTimeout, mayCreate: false).tier
         if let namespace = self.namespace { _ = try TierInspector(tier, namespace: namespace) }

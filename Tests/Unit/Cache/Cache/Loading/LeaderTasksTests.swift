@@ -8,7 +8,7 @@ import Testing
 
 @Suite("Tasks under a lock that has a waiter", .timeLimit(.minutes(15)))
 struct LeaderTasksTests {
-    @Test("they share one load while another process loads the key", arguments: [true, false])
+    @Test("they wait for another process that loads the key", arguments: [true, false])
     func oneLoad(isBatch: Bool) throws {
         try simulateNodes(2) { shared, nodes in
             let loads = Counter()
@@ -38,7 +38,38 @@ struct LeaderTasksTests {
                 }
             }
             _ = try await (other.value, standby.value)
-            #expect(loads.value == 2)
+            #expect(loads.value == 1)
+        }
+    }
+
+    @Test(arguments: [Duration.seconds(10), .seconds(60)])
+    func `a loader elsewhere that needs their lock ends with an error that names the cause`(timeout: Duration) throws {
+        try simulateNodes(2) { shared, nodes in
+            @Sendable func read(in node: Node, within timeout: Duration) async -> String {
+                do {
+                    return try await node.cache.value(for: "a", options: tenSeconds.with { $0.hardTimeout = timeout }) {
+                        try await node.locks.withLock("leader") { _ in "rates" }
+                    }
+                } catch {
+                    return (error as? CacheError)?.message ?? "\(error)"
+                }
+            }
+            let other = Task.simulated {
+                try await shared.clock.sleep(for: .milliseconds(100))
+                return await read(in: nodes[1], within: .seconds(30))
+            }
+            let own = try await nodes[0].locks.withLock("leader") { _ in
+                try await shared.clock.sleep(for: .milliseconds(200))
+                return await read(in: nodes[0], within: timeout)
+            }
+            // Whoever gives up first ends the cycle, and the other process gets the value.
+            if timeout < .seconds(30) {
+                #expect(own.contains("a loader in another process, which must not take a lock"))
+                #expect(try await other.value == "rates")
+            } else {
+                #expect(try await other.value.contains("the loader has waited for the lock leader"))
+                #expect(own == "rates")
+            }
         }
     }
 }

@@ -30,6 +30,7 @@ struct WaiterTests {
                 try service.sharedCache("c") {
                     $0.options = options
                     $0.maximumSharedValue = 100
+                    $0.guardsLoadsWithLocks = claims == .locks
                 }
             }
             try await withThrowingTaskGroup(of: Void.self) { group in
