@@ -30,6 +30,7 @@ package func withSharedCaches(
         try service.sharedCache(name, of: String.self, keyedBy: String.self) {
             $0.options.timeToLive = .seconds(600)
             $0.loadLease = fillLease
+            $0.guardsLoadsWithLocks = lockURL != nil
         }
     }
     try await withThrowingTaskGroup(of: Bool.self) { group in

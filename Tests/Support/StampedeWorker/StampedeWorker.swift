@@ -13,7 +13,11 @@ struct StampedeWorker {
     let directory: URL
     let name: String
 
-    static func main() async throws {
+    static func main() async {
+        do { try await self.run() } catch { print(error) }
+    }
+
+    private static func run() async throws {
         let arguments = CommandLine.arguments
         var configuration = HoldfastConfiguration()
         configuration.caches.guardsLoadsWithLocks = arguments[3] == "locks"

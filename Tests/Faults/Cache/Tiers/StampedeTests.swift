@@ -137,7 +137,8 @@ private struct Processes {
             let names = try FileManager.default.contentsOfDirectory(atPath: self.directory.path)
             let files = names.filter { $0.hasPrefix(prefix) }.map { self.directory.appending(path: $0) }
             if files.count >= count { return try files.map { try String(contentsOf: $0, encoding: .utf8) } }
-            try #require(.now < end, "\(prefix) is missing; \(self.children.mapValues(\.report))")
+            let survivors = self.children.values.count { !$0.hasExited }
+            try #require(.now < end && survivors > 0, "\(prefix) is missing; \(self.children.mapValues(\.report))")
             try await Task.sleep(for: .milliseconds(20))
         }
     }
