@@ -27,7 +27,9 @@ struct StampedeTests {
         }
     }
 
-    private static let shards = SharedResource { [try await RedisServer(), try await RedisServer()] }
+    private static let shards = SharedResource {
+        [try await RedisServer(), try await RedisServer(), try await RedisServer()]
+    }
     private static let cluster = SharedResource { try await RedisClusterServers(nodeTimeout: .seconds(60)) }
 
     private static func url(of servers: [RedisServer]) -> String {

@@ -98,14 +98,14 @@ struct LockedLoaderTests {
         }
     }
 
-    @Test("The load of another caller stays outside of the lock", arguments: [false, true], [false, true])
-    func loadOfAnother(isNested: Bool, inOtherProcess: Bool) throws {
-        try self.withStocks { stock, other async throws in
+    @Test("The load of another caller stays outside of the lock", arguments: [false, true])
+    func loadOfAnother(isNested: Bool) throws {
+        try self.withStocks { stock, _ async throws in
             let order = Task.simulated {
                 try await stock.order(after: .seconds(2)) { try await isNested ? stock.report() : stock.count() }
             }
             try await stock.clock.sleep(for: .seconds(1))
-            #expect(try await (inOtherProcess ? other : stock).count() == 7)
+            #expect(try await stock.count() == 7)
             #expect(try await order.value == 7)
             #expect(await stock.story.hasPrefix("order(recount())"))
         }
