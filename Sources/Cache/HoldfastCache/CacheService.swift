@@ -97,6 +97,11 @@ public final class CacheService: Sendable {
     let clock: CacheClock
     let timers: CacheTimers
     let loaders: LoaderLimit
+    /// Limit the write-throughs that begin, and those that store their change.
+    ///
+    /// A timeout also counts the time in which a call waits for a processor, so a burst would look like an outage.
+    let beginningWrites = TaskLimiter(capacity: 128)
+    let endingWrites = TaskLimiter(capacity: 128)
     let storageCalls: CallMonitor
     let observer: (any CacheObserver)?
     /// Whether failures go to standard error.

@@ -210,7 +210,9 @@ package struct KeyValueTier: Sendable {
             try await self.generations.generations(of: $0, in: namespace, at: now)
         }
         return items.indices.filter { index in
-            records[index].map { areInvalidated[index] || $0.entry(in: table.epoch, at: now).payload == nil } ?? false
+            guard let entry = records[index]?.entry(in: table.epoch, at: now) else { return false }
+            // The next entry of the key takes the hold-off from this one.
+            return entry.payload == nil || areInvalidated[index] && entry.holdOff == nil
         }.map { items[$0] }
     }
 

@@ -33,8 +33,10 @@ final class KeyWatches: Sendable {
     ///   - key: The key.
     ///   - version: The new version; `UInt64.max` if it is not known, so that no operation stores what it has read.
     ///   - isChange: Whether older values must not be served any more.
-    func notify(_ key: String, version: UInt64, isChange: Bool = true) {
+    ///   - isLoad: Whether that is only because this process has loaded the key.
+    func notify(_ key: String, version: UInt64, isChange: Bool = true, isLoad: Bool = false) {
         for watch in self.watches.withLock({ $0[key].map { Array($0.values) } ?? [] }) {
+            if isChange, !isLoad { watch.highestChange.max(version, ordering: .relaxed) }
             watch.notify(version: version, isChange: isChange)
         }
     }
@@ -49,6 +51,8 @@ final class KeyWatches: Sendable {
 final class KeyWatch: Sendable {
     /// Woken by each report.
     let slot = Wakeup()
+    /// The highest version of a change other than a load; 0 for none.
+    let highestChange = Atomic<UInt64>(0)
     /// The highest versions that were reported, by their lowest bit; 0 for none.
     private let changed = Mutex<(even: UInt64, odd: UInt64)>((0, 0))
 

@@ -40,7 +40,7 @@ final class LockClaims: ClaimStore {
     }
 
     private var options: LockOptions {
-        var options = self.context.tierClient.lockOptions
+        var options = self.context.tierClient.lockOptions(label: TierClient.lockLabel)
         options.isExpendable = true
         return options
     }

@@ -193,6 +193,10 @@ public struct CacheExplanation: Sendable, Hashable {
         public var isNegative = false
         /// How much longer it is fresh; `nil` for no limit, below zero if it has expired.
         public var freshFor: Duration?
+        /// How much longer a write-through may still commit, so that values are fresh for `loadLease` at most.
+        ///
+        /// It is `nil` without such a hold-off.
+        public var holdOff: Duration?
         /// The duration of its load.
         public var loadTime: Duration?
         /// The process that wrote it, as `program[pid]@host`; `nil` if unknown.
@@ -364,6 +368,11 @@ extension CacheExplanation.Entry: CustomStringConvertible {
 extension CacheExplanation.Tier: CustomStringConvertible {
     /// The entry as text.
     public var description: String {
+        guard let holdOff = self.holdOff else { return self.descriptionOfEntry }
+        return "\(self.descriptionOfEntry), in the hold-off of a write-through for another \(holdOff.brief)"
+    }
+
+    private var descriptionOfEntry: String {
         switch self.standing {
         case .absent: return "nothing"
         case .unshareable: return "the key is too long to be shared"

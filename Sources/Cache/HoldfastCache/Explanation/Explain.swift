@@ -292,6 +292,7 @@ extension TierClient {
         result.version = entry.version
         result.age = entry.age
         result.size = entry.payload?.count ?? 0
+        result.holdOff = entry.holdOff
         guard let envelope = verdict.envelope else { return result }
         result.codec = envelope.codec
         result.isNegative = envelope.isNotFound

@@ -53,7 +53,7 @@ package struct Envelope: Sendable, Hashable {
     /// The tags, sorted.
     package var tags: [String] = []
     /// How long a change of the source may still commit (``HoldOff``); 0 if none is known to be under way.
-    var holdOff: Int64 = 0
+    package var holdOff: Int64 = 0
     /// Whether the entry stands for a removal: the key has no value, for no time.
     var isTombstone: Bool { self.isNotFound && self.keptFor == 0 }
     /// The bytes of the value.

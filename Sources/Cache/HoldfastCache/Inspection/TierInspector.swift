@@ -36,6 +36,8 @@ package struct TierInspector: Sendable {
         package let size: Int
         /// The content.
         package let content: EntryVerdict
+        /// The rest of the hold-off of a write-through; `nil` without one.
+        package var holdOff: Duration?
 
         /// Whether there is an entry, valid or not.
         package var isThere: Bool {
@@ -150,7 +152,14 @@ package struct TierInspector: Sendable {
         return zip(zip(keys, reading.entries), verdicts).map { read, verdict in
             let (key, entry) = read
             let size = entry.payload?.count ?? 0
-            return Inspection(key: key, version: entry.version, age: entry.age, size: size, content: verdict)
+            return Inspection(
+                key: key,
+                version: entry.version,
+                age: entry.age,
+                size: size,
+                content: verdict,
+                holdOff: entry.holdOff
+            )
         }
     }
 }

@@ -709,12 +709,13 @@ final class LoadOperation: Sendable {
     /// A valid entry of the tier as a stale value; `nil` if it may not be served any more.
     private func stale(_ found: TierValue, of request: LoadRequest) -> StaleValue? {
         guard found.content.hasValue, found.freshness != .over else { return nil }
+        // An entry that was expired explicitly has lost its lifetime, and a hold-off has shortened it.
+        let durations = found.metadata.durations ?? (self.hasWholeLifetimeInMemory ? request.stale?.durations : nil)
         return StaleValue(
             found.content,
             age: .nanoseconds(found.age),
             labels: (found.metadata.entityTag, found.metadata.tags),
-            // An entry that was expired explicitly has lost its lifetime.
-            durations: found.metadata.durations ?? (self.hasWholeLifetimeInMemory ? request.stale?.durations : nil),
+            durations: found.metadata.holdOff > 0 ? nil : durations,
             version: found.keyState.version
         )
     }
@@ -749,9 +750,6 @@ final class LoadOperation: Sendable {
         guard now <= load.startedAt.after(self.options.hardTimeout) else { return nil }
         let loadTime = now - load.startedAt
         let lifetime = Lifetime(options, isNegative: isNegative, now: now, loadTime: loadTime)
-        let holdOff = keyState.holdOff(at: now)
-        let longestLife = HoldOff.longestLife(during: holdOff, loadLease: tierClient.loadLease)
-        result.lifetime = lifetime.limited(to: longestLife, from: now)
         let metadata = EntryMetadata(
             lifetime,
             now: now,
@@ -759,6 +757,8 @@ final class LoadOperation: Sendable {
             entityTag: result.settings.entityTag,
             tags: options.tags
         )
+        .holdingOff(for: keyState.holdOff(at: now), freshForAtMost: tierClient.loadLease)
+        result.lifetime = metadata.holdOff > 0 ? Lifetime(metadata, age: 0, options: options, now: now) : lifetime
         // Early 0.1.0 cannot read entries with other tags.
         let areShareable = (try? CacheOptions.check(options.tags)) != nil
         var renewed: TierValue?
@@ -767,7 +767,7 @@ final class LoadOperation: Sendable {
             var write = try? tierClient.write(
                 encoded: tierClient.encode(content, renewing: renewed),
                 for: item.name,
-                metadata: metadata.holdingOff(for: holdOff, loadLease: tierClient.loadLease),
+                metadata: metadata,
                 generation: keyState.generation,
                 if: .version(keyState.version)
             )

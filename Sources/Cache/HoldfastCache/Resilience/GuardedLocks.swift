@@ -97,22 +97,10 @@ final class GuardedLocks: Sendable {
         }
     }
 
-    /// Acquires a lock, and waits for it if necessary.
-    ///
-    /// The first request does not wait for other owners. It shows within one timeout whether the service responds; a
-    /// waiting request would outlast an outage of seconds. A free lock needs one round trip.
-    ///
-    /// - Parameters:
-    ///   - resource: The resource.
-    ///   - options: The lease and the label.
-    /// - Returns: The lock.
-    /// - Throws: `LockError`, or `CancellationError`.
-    func acquire(_ resource: Resource, options: LockOptions) async throws -> Lease {
-        if let lease = try await self.tryAcquire(resource, options: options) { return lease }
-        return try await self.wait(for: resource, options: options)
-    }
-
     /// Waits for a lock that another owner has, whatever the state of the breaker.
+    ///
+    /// Call ``tryAcquire(_:options:by:)`` first, which shows within one timeout whether the service responds. A waiting
+    /// request would outlast an outage of seconds.
     ///
     /// - Throws: `LockError`, or `CancellationError`.
     func wait(for resource: Resource, options: LockOptions) async throws -> Lease {

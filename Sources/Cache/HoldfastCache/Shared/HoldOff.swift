@@ -2,13 +2,14 @@
 
 import HoldfastCore
 
-/// The time in which a change of the source may still commit, so that the values of its key must be short-lived.
+/// The time in which a change of the source may still commit, so that the values of its key must soon be loaded again.
 ///
 /// A writer can die between its commit and the change of the cache, and a commit can arrive after its error. So a
 /// write-through first gives the entry of its key a hold-off. Nobody waits for it, and nobody has to end it:
 ///
-/// 1. A value with a hold-off lives for ``CacheConfiguration/loadLease`` at most. The next read loads what the source has.
-/// 2. Whoever replaces an entry passes the rest of its hold-off on. Only the writer drops its own, with the new value.
+/// 1. A value with a hold-off is fresh for ``CacheConfiguration/loadLease`` at most. The next read loads what the source has,
+///    and gets the old value only if the loader fails or is late.
+/// 2. Whoever replaces an entry passes the rest of its hold-off on. Only the writer drops its own, after its commit.
 /// 3. A removal does not read the entry. In a cache with write-through it therefore begins a whole hold-off.
 ///
 /// Memcached knows this as the hold-off time of a delete.
@@ -51,11 +52,6 @@ struct HoldOff: Sendable {
             return version
         }
     }
-
-    /// How long a value lives that has the given rest of a hold-off; `nil` without one.
-    static func longestLife(during holdOff: Duration?, loadLease: Duration) -> Duration? {
-        holdOff.map { min($0, loadLease) }
-    }
 }
 
 extension KeyState {
@@ -66,17 +62,48 @@ extension KeyState {
 }
 
 extension EntryMetadata {
-    /// The metadata of the same entry with a hold-off; the entry ends with that, or after `loadLease`.
-    func holdingOff(for duration: Duration?, loadLease: Duration) -> EntryMetadata {
-        guard let duration, let limit = HoldOff.longestLife(during: duration, loadLease: loadLease)?.nanoseconds else {
-            return self
-        }
+    /// The metadata of the same entry with a hold-off, which ends its freshness, and after a time at the latest.
+    ///
+    /// The time for which the entry is kept as a stale value counts from then on.
+    func holdingOff(for duration: Duration?, freshForAtMost longest: Duration) -> EntryMetadata {
+        guard let duration else { return self }
+        let limit = min(duration, longest).nanoseconds
         var metadata = self
         metadata.holdOff = duration.nanoseconds
         metadata.freshFor = min(self.freshFor, limit)
         metadata.revalidateFor = min(self.revalidateFor, limit)
-        metadata.keptFor = min(self.keptFor, limit)
+        metadata.keptFor = min(self.keptFor, limit.after(nanoseconds: self.keptFor - self.freshFor))
         return metadata
+    }
+}
+
+extension TierEntry {
+    /// The rest of the hold-off of the entry, for which the first bytes of its payload are enough; `nil` without one.
+    package var holdOff: Duration? {
+        var reader = ByteReader((self.payload ?? [])[...])
+        guard let (head, _) = try? Envelope.readHead(from: &reader), head.holdOff > self.age.nanoseconds else {
+            return nil
+        }
+        return .nanoseconds(head.holdOff) - self.age
+    }
+}
+
+extension Cache {
+    /// Makes the next read of a key load it, and keeps its value for a loader that fails or is late.
+    ///
+    /// It is the hold-off of a cache without a tier.
+    func endFreshness(of key: Key) {
+        defer { self.peers?.changed(key) }
+        let boxed = self.box(key)
+        let now = self.now
+        self.access(boxed) { entry, table in
+            entry.forgotten = table.loads.supersede(boxed)
+            guard let present = entry.present else { return }
+            var lifetime = present.record.lifetime
+            lifetime.expire(at: now, from: present.record.storedAt)
+            lifetime.revalidateUntil = min(lifetime.revalidateUntil, now)
+            entry.edit = lifetime.keptUntil > now ? .setLifetime(lifetime) : .remove(.init(.removed, at: now))
+        }
     }
 }
 

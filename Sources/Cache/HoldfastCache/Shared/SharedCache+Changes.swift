@@ -153,12 +153,12 @@ extension SharedCache {
         let (key, now, content) = (
             self.memory.box(key), self.memory.now, content.boxed(isOptional: self.memory.isOptional)
         )
-        let holdOff = seen.holdOff(at: now)
-        let loadLease = self.tierClient.loadLease
-        let lifetime = Lifetime(options, isNegative: content.isNegative, now: now)
-            .limited(to: HoldOff.longestLife(during: holdOff, loadLease: loadLease), from: now)
-        let metadata = EntryMetadata(lifetime, now: now, tags: options.tags)
-            .holdingOff(for: holdOff, loadLease: loadLease)
+        var lifetime = Lifetime(options, isNegative: content.isNegative, now: now)
+        let metadata = EntryMetadata(lifetime, now: now, tags: options.tags).holdingOff(
+            for: seen.holdOff(at: now),
+            freshForAtMost: self.tierClient.loadLease
+        )
+        if metadata.holdOff > 0 { lifetime = Lifetime(metadata, age: 0, options: options, now: now) }
         guard
             let write = try self.tierClient.write(
                 encoded: self.tierClient.encode(content),
@@ -206,7 +206,7 @@ extension SharedCache {
     /// To remove it from the source too, use ``removeFromSource(_:)``.
     ///
     /// Needs one round trip. Loads of the key in progress, in any process, are not stored. In a cache with write-through
-    /// it needs two, and for four times ``CacheConfiguration/loadLease`` each value of the key lives for one such lease.
+    /// it needs two, and for four times ``CacheConfiguration/loadLease`` each value of the key is fresh for one such lease.
     ///
     /// - Parameter key: The key.
     /// - Throws: ``CacheError`` with a code of the tier, or `CancellationError`. The service then repeats the removal

@@ -22,7 +22,7 @@ extension TierRoute {
 ///
 /// Every change takes this way: those of callers, loads, writers, the recovery and operators. Create it before the
 /// first read that the change depends on.
-struct TierChange {
+struct TierChange: Sendable {
     /// What follows an error, after which the tier may or may not have the change.
     enum FailurePolicy {
         /// All processes drop the key, and the recovery removes it from the tier.
@@ -116,13 +116,8 @@ struct TierChange {
         var versions: [UInt64] = []
         for batch in keys.batches {
             do {
-                let (removed, refusal) = try await self.sendRemoval(of: batch.map(\.name))
-                for (key, version) in zip(batch, removed) {
-                    let change = self.change(of: key, to: version)
-                    self.commit(change, of: key)
-                    // The recovery begins the hold-off when the tier takes writes again.
-                    if let refusal { self.recovery?.add(change, after: refusal) }
-                }
+                let removed = try await self.sendRemoval(of: batch.map(\.name))
+                for (key, version) in zip(batch, removed) { self.commit(self.change(of: key, to: version), of: key) }
                 versions += removed
             } catch {
                 for key in keys.dropFirst(versions.count) {
@@ -134,23 +129,20 @@ struct TierChange {
         return versions
     }
 
-    /// Removes keys from the tier, with their hold-off if the cache has write-through.
+    /// Removes keys from the tier, with their hold-off if the cache has write-through and the tier has room.
     ///
-    /// - Returns: The versions of the tombstones, and the error with which a full tier has refused the hold-off.
-    private func sendRemoval(of names: [String]) async throws -> (versions: [UInt64], refusal: CacheError?) {
-        var refusal: CacheError?
+    /// - Returns: The versions of the tombstones.
+    private func sendRemoval(of names: [String]) async throws -> [UInt64] {
         do {
-            if let holdOff = self.route.holdOff { return (try await holdOff.remove(names, on: self.route), nil) }
+            if let holdOff = self.route.holdOff { return try await holdOff.remove(names, on: self.route) }
         } catch let error as CacheError where error.unconfirmed == nil {
             // Some tiers report being full as an outage. Only the recovery has the time for a second call then.
             guard error.code == .tierRefused || self.cache == nil else { throw error }
-            refusal = error
         }
         let namespace = self.route.namespace
-        let versions = try await self.route.send(.removal) {
+        return try await self.route.send(.removal) {
             try await $0.remove(names, in: namespace, keepFor: CacheLimits.tombstoneTTL)
         }
-        return (versions, refusal)
     }
 
     /// Invalidates one scope, or a batch of `CacheTier.forEachBatch`.
@@ -225,7 +217,8 @@ struct TierChange {
         }
         // An operation that has read an older value either learns of the change here, or has its value removed below.
         if key != nil, let (_, version, name) = change.parts {
-            self.cache?.tierClient?.watches.notify(name, version: version)
+            let isLoad = if case .refreshed = change { true } else { false }
+            self.cache?.tierClient?.watches.notify(name, version: version, isLoad: isLoad)
         }
         store()
         self.cache?.follow(change, of: key, since: self.start)

@@ -377,12 +377,12 @@ final class TierClient: Sendable {
         !self.tier.traits.hasFallback || TierSide.areComparable(one, to: other)
     }
 
-    /// The label of the locks under which keys are loaded, or written to the source.
+    /// The label of the locks under which keys are loaded.
     static let lockLabel = "cache fill"
 
-    /// The options of those locks.
-    var lockOptions: LockOptions {
-        var options = LockOptions(lease: self.loadLease, label: Self.lockLabel)
+    /// Returns the options of a lock under which a key is loaded, or written to the source.
+    func lockOptions(label: String) -> LockOptions {
+        var options = LockOptions(lease: self.loadLease, label: label)
         options.belongsToCache = true
         return options
     }

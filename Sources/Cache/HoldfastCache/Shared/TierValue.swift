@@ -135,7 +135,7 @@ struct EntryMetadata: Sendable, Hashable {
 }
 
 extension Lifetime {
-    /// The same lifetime, ended after a limit: ``CacheOptions/memoryTimeToLive`` or a ``HoldOff``.
+    /// The same lifetime, ended after a limit such as ``CacheOptions/memoryTimeToLive``.
     func limited(to limit: Duration?, from now: Int64) -> Lifetime {
         guard let end = limit.map({ now.after($0) }) else { return self }
         var lifetime = self

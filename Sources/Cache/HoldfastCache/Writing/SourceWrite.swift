@@ -7,9 +7,9 @@ import Synchronization
 /// Changes one key in the source and in the cache.
 ///
 /// Write-behind: the change goes to the queue, and then to the cache. Write-through: the change goes to the source under the
-/// lock of the key, and then to the cache. The cache forgets the key after an error that leaves the source unknown, and when
-/// it cannot take the change. A ``HoldOff`` covers a slow writer, a late commit and the death of the process; a local
-/// cache removes the key after each `loadLease` instead.
+/// lock of the key, and then to the cache. An error that leaves the source unknown ends the freshness of the entry, and
+/// the cache forgets a key whose change it cannot take. A ``HoldOff`` covers a slow writer, a late commit and the death of
+/// the process; a local cache ends the freshness after each `loadLease` instead.
 struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let cache: Cache<Key, Value>
     let key: Key
@@ -18,6 +18,8 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let forget: @Sendable () async throws -> Void
     /// Begins the hold-off of a shared cache anew.
     var renewHoldOff: @Sendable () async throws -> Void = {}
+    /// Ends the freshness of the entry of a shared cache.
+    var expire: @Sendable () async throws -> Void = {}
 
     /// Changes the key, after earlier changes of the same key.
     ///
@@ -58,11 +60,7 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         } catch {
             self.cache.counts.withLock { $0.writeFailures &+= 1 }
             // The source may have the change in spite of the error, or get it later.
-            await self.forgetKey()
-            for count in 1...HoldOff.leasesOfLateCommit where self.cache.tierClient == nil {
-                let time = self.cache.now.after(source.loadLease * count)
-                _ = self.cache.service.timers.schedule(at: time) { [weak cache, key] in cache?.remove(key) }
-            }
+            await self.endFreshness(forLateCommitTo: source)
             await lease?.release()
             throw (error as? PartialWriteFailure<Key>)?.failures[self.key] ?? error
         }
@@ -79,7 +77,7 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     private func callWriter(of source: SourceAccess<Key, Value>, under lease: Lease?) async throws {
         let holdOff = self.cache.tierClient?.holdOff
         let renewals = RepeatedJob(every: holdOff?.renewalInterval ?? source.loadLease, in: self.cache.service) {
-            guard holdOff != nil else { return self.cache.remove(self.key) }
+            guard holdOff != nil else { return self.cache.endFreshness(of: self.key) }
             do { try await self.renewHoldOff() } catch { self.cache.noteTierFailure(error) }
         }
         defer { renewals.stop() }
@@ -88,29 +86,35 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         try await source.writer.write([CacheChange(key: self.key, action: self.action, version: version)])
     }
 
-    /// Removes the key from the cache; for a cancelled caller, in a task of the service, for one timeout at most.
-    private func forgetKey() async {
-        guard Task.isCancelled, let tierClient = self.cache.tierClient else { return await self.forgetOrReport() }
+    private func endFreshness(forLateCommitTo source: SourceAccess<Key, Value>) async {
+        guard self.cache.tierClient == nil else { return await self.changeEntry(by: self.expire) }
+        self.cache.endFreshness(of: self.key)
+        for count in 1...HoldOff.leasesOfLateCommit {
+            let time = self.cache.now.after(source.loadLease * count)
+            _ = self.cache.service.timers.schedule(at: time) { [weak cache, key] in cache?.endFreshness(of: key) }
+        }
+    }
+
+    private func forgetKey() async { await self.changeEntry(by: self.forget) }
+
+    /// Changes the entry and reports an error; for a cancelled caller, in a task of the service, for one timeout at most.
+    private func changeEntry(by change: @escaping @Sendable () async throws -> Void) async {
+        @Sendable func changeOrReport() async {
+            do { try await change() } catch { self.cache.invalidationFailed(error) }
+        }
+        guard Task.isCancelled, let tierClient = self.cache.tierClient else { return await changeOrReport() }
         self.cache.remove(self.key)
         let ended = Wakeup()
         let isAdded = self.cache.service.tasks.add {
-            await self.forgetOrReport()
+            await changeOrReport()
             ended.wake(.finished)
         }
-        guard isAdded else { return await self.forgetOrReport() }
+        guard isAdded else { return await changeOrReport() }
         guard self.cache.service.isRunning else { return }
         let timers = self.cache.service.timers
         let timer = timers.schedule(at: self.cache.now.after(tierClient.tier.timeout)) { ended.wake(.timer) }
         _ = await ended.waitUncancelled()
         timers.cancel(timer)
-    }
-
-    private func forgetOrReport() async {
-        do {
-            try await self.forget()
-        } catch {
-            self.cache.invalidationFailed(error)
-        }
     }
 }
 

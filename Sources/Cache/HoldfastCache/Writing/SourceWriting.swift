@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Holdfast
 import HoldfastCore
 import Synchronization
 
@@ -20,7 +21,7 @@ extension Cache {
     ///   - key: The key.
     ///   - options: Options of the entry in the cache; `nil` for the cache's options.
     /// - Throws: Write-through: the error of the writer. It is unknown then whether the source has the value, and the
-    ///   cache has removed the key. Write-behind: ``CacheError`` with code ``CacheError/Code/writerFull``,
+    ///   next read loads the key. Write-behind: ``CacheError`` with code ``CacheError/Code/writerFull``,
     ///   ``CacheError/Code/storage`` or ``CacheError/Code/notRunning``, and nothing has changed. Both:
     ///   ``CacheError/Code/invalidArgument``, the error of the validation, the codec or the encryption, or
     ///   `CancellationError` during a wait, and nothing has changed.
@@ -171,11 +172,12 @@ extension SharedCache {
         let action = value.map(CacheAction.set) ?? .remove
         var write = SourceWrite(cache: self.memory, key: key, action: action) { try await self.remove(key) }
         guard !self.memory.writesBehind else { return try await write.run(apply: storeQueued) }
-        write.renewHoldOff = { try await SharedWriteThrough.renewHoldOff(of: key, in: self) }
-        var through = SharedWriteThrough(key, in: self, options: options)
+        let through = SharedWriteThrough(key, in: self, options: options)
+        write.renewHoldOff = { try await through.renewHoldOff() }
+        write.expire = { try await through.expire() }
         defer { through.end() }
         try await write.run {
-            try await through.store(value)
+            try await self.memory.service.endingWrites.run { try await through.store(value) }
         } prepare: {
             try await through.prepare()
         }

@@ -124,7 +124,7 @@ package struct CacheEntryView: Sendable {
         return .object(members)
     }
 
-    private static func seconds(_ duration: Duration?) -> JSONValue {
+    static func seconds(_ duration: Duration?) -> JSONValue {
         duration.map { .decimal($0.inSeconds, places: 3) } ?? .null
     }
 

@@ -56,6 +56,12 @@ package struct EntryExplanation: Sendable {
                     + "\(TerminalText.escaped(tags))."
             )
         }
+        if let holdOff = self.view.inspection.holdOff {
+            lines.append(
+                "It is in the hold-off of a write-through for another \(DurationText.short(holdOff)). "
+                    + "Until then, each of its values is fresh for the cache's loadLease at most."
+            )
+        }
         lines.append(self.outlook)
         lines += self.loading
         return lines
@@ -192,6 +198,7 @@ package struct EntryExplanation: Sendable {
             "stays_s": stays,
             "lock": self.status.map(lock) ?? .null,
             "lock_error": .optional(self.lockError),
+            "hold_off_s": CacheEntryView.seconds(self.view.inspection.holdOff),
             "rejection": self.rejection.map {
                 .object([
                     "reason": .string($0.cause.reason.rawValue), "detail": .string($0.cause.detail),

@@ -4,15 +4,16 @@ import DequeModule
 import Synchronization
 
 /// Lets a limited number of tasks work at a time, in the order of their arrival.
-final class TaskLimiter: Sendable {
+package final class TaskLimiter: Sendable {
     private let state: Mutex<(free: Int, waiting: Deque<Wakeup>)>
 
-    init(capacity: Int) { self.state = Mutex((capacity, [])) }
+    /// Creates a limiter with a number of slots.
+    package init(capacity: Int) { self.state = Mutex((capacity, [])) }
 
     /// Waits for a slot, and runs work in it.
     ///
     /// - Throws: The error of the work, or `CancellationError`.
-    func run<Result>(_ work: () async throws -> Result) async throws -> Result {
+    package func run<Result>(_ work: () async throws -> Result) async throws -> Result {
         let admission = Wakeup()
         let mustWait = self.state.withLock { state in
             if state.free > 0 { state.free -= 1 } else { state.waiting.append(admission) }

@@ -39,17 +39,21 @@ struct PostgresSweepTests {
     }
 
     @Test(arguments: [InvalidationScope.all, .prefix("old"), .tag("t")])
-    func `invalidated entries go, and others stay`(scope: InvalidationScope) async throws {
+    func `invalidated entries go, and others stay, as do those with a hold-off`(scope: InvalidationScope) async throws {
         let tier = try await self.tier()
         let long = self.entry("old-long") { ($0.entityTag, $0.tags) = (String(repeating: "e", count: 4000), ["t"]) }
         _ = try await tier.write((0..<300).map { self.entry("old\($0)") { $0.tags = ["t"] } } + [long], in: "n")
-        _ = try await tier.write([self.entry("other")], in: "n")
+        let heldOff = self.entry("old-held-off") {
+            $0.tags = ["t"]
+            $0.holdOff = Duration.seconds(900).nanoseconds
+        }
+        _ = try await tier.write([self.entry("other"), heldOff], in: "n")
         _ = try await tier.write([self.entry("old", in: "n-2") { $0.tags = ["t"] }], in: "n-2")
         let generation = try await tier.invalidate(scope, in: "n", keepFor: .seconds(600))
         _ = try await tier.write([self.entry("old0") { ($0.generation, $0.tags) = (generation, ["t"]) }], in: "n")
         let running = Task { try await tier.run() }
         defer { running.cancel() }
-        let expected = ["n-2.e.old", "n.e.old0"] + (scope == .all ? [] : ["n.e.other"])
+        let expected = ["n-2.e.old", "n.e.old-held-off", "n.e.old0"] + (scope == .all ? [] : ["n.e.other"])
         try await eventually { try await self.stored().count <= expected.count }
         #expect(try await self.stored() == expected)
     }

@@ -7,6 +7,9 @@ import HoldfastCore
 ///
 /// Invariants: The last change of a key wins. Two changes of one key are never written at the same time. A change stays
 /// in the queue or among the dead letters until it is written or replaced by a later one.
+///
+/// Only a success tells a refused change from an outage. So new changes and retries share no call and pause separately,
+/// and after a failed call the changes with the fewest attempts go first.
 struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     typealias Change = CacheChange<Key, Value>
     typealias Letter = DeadLetter<Key, Value>
@@ -36,6 +39,15 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             case .written: true
             case .partial(let failures): failures[key] == nil
             case .failed, .interrupted: false
+            }
+        }
+
+        /// Whether changes have failed, and another attempt would fail for each of them.
+        var isPermanent: Bool {
+            switch self {
+            case .written, .interrupted: false
+            case .failed(let failure): failure.isPermanent
+            case .partial(let failures): failures.values.allSatisfy(\.isPermanent)
             }
         }
 
@@ -70,7 +82,10 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         var successesAtFailure: UInt64?
         /// Whether the next attempt writes the change alone.
         var isAlone = false
+        var isRetry = false
         var pauses: RetrySchedule
+        /// The ticket of its position among the retries, if earlier attempts have put it behind others.
+        var ticketOfRetry: UInt64?
     }
 
     /// The changes of a key: one that waits, one that is being written, or both.
@@ -79,13 +94,31 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         var inFlight: Pending?
     }
 
-    /// A position in a queue.
+    /// A position in a queue; among equal ranks, the earlier ticket goes first.
     private struct QueuePosition: Sendable, Comparable {
-        let due: Int64
+        let rank: Int64
         let ticket: UInt64
 
         static func < (left: QueuePosition, right: QueuePosition) -> Bool {
-            (left.due, left.ticket) < (right.due, right.ticket)
+            (left.rank, left.ticket) < (right.rank, right.ticket)
+        }
+    }
+
+    /// The pause after calls that have written nothing, because the source may be down.
+    ///
+    /// It grows by half with each call. A `RetrySchedule` can stay short for many calls, and so would not bound their rate.
+    private struct BackOff: Sendable {
+        private var pause = Duration.zero
+        private(set) var until = Int64.min
+
+        mutating func extend(
+            from now: Int64,
+            options: WriteBehindOptions,
+            using generator: inout some RandomNumberGenerator
+        ) {
+            self.pause = min(max(self.pause, options.shortestPause) * 1.5, options.longestPause)
+            let pause = max(self.pause * Double.random(in: 0.75...1, using: &generator), options.shortestPause)
+            self.until = max(self.until, now.after(pause))
         }
     }
 
@@ -97,32 +130,36 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Whether changes are written without waiting for more.
     var isDraining = false
     private var items: [Key: Item] = [:]
-    /// Changes that wait for others, by the time at which they are written anyway.
+    /// New changes, by the time at which they are written without waiting for more.
     private var fresh = Heap<QueuePosition>()
-    /// Changes that failed, by the time of their next attempt.
-    private var failed = Heap<QueuePosition>()
+    /// Changes that failed, by the end of their own pause.
+    private var paused = Heap<QueuePosition>()
+    /// Those whose pause has ended, by the number of their attempts.
+    private var retries = Heap<QueuePosition>()
+    /// The key of each ticket; a position without one is void.
     private var holders: [UInt64: Key] = [:]
     private var nextTicket: UInt64 = 0
     /// The number of calls that have written a change.
     private var successes: UInt64 = 0
-    /// The maximum number of changes in the next call.
+    private var hasLastCallFailed = false
+    /// Whether a retry finds out if the source works again, for which one call at a time is enough.
+    private var isTryingSource = false
+    /// The maximum number of retries in the next call.
     private var share: Int
-    /// No change is written before this time, because a whole call has failed.
-    private var backOffUntil: Int64 = .min
-    private var backOff: RetrySchedule
+    private var backOffOfFresh = BackOff()
+    private var backOffOfRetries = BackOff()
 
     /// Creates an empty queue.
     init(_ options: WriteBehindOptions) {
         self.options = options
         self.share = options.maximumBatch
-        self.backOff = RetrySchedule(base: options.shortestPause, cap: options.longestPause)
     }
 
     /// The number of keys with changes, without dead letters.
     var count: Int { self.items.count }
 
     /// Whether a change waits for another attempt.
-    var isRetrying: Bool { !self.failed.isEmpty }
+    var isRetrying: Bool { !self.paused.isEmpty || !self.retries.isEmpty }
 
     /// Whether there is room for a change of a key.
     func hasRoom(for key: Key, besides reserved: Int) -> Bool {
@@ -152,17 +189,23 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             self.insert(action, for: key, version: version, now: now)
             return
         }
-        if var waiting = item.waiting {
-            self.counts.coalesced &+= 1
-            // The change keeps its position and pause, because the source has just rejected this key.
-            (waiting.action, waiting.version) = (action, version)
-            waiting.attempts = 0
-            waiting.strikes = 0
-            waiting.isAlone = false
-            item.waiting = waiting
-        } else {
+        guard var waiting = item.waiting else {
             item.waiting = self.pending(action, version: version, now: now)
+            self.items[key] = item
+            return
         }
+        self.counts.coalesced &+= 1
+        waiting.action = action
+        waiting.version = version
+        waiting.attempts = 0
+        waiting.strikes = 0
+        waiting.isAlone = false
+        // The change keeps its pause, because the source has just rejected this key, but not its rank among the retries.
+        if let ticket = waiting.ticketOfRetry.take() {
+            self.holders[ticket] = nil
+            return self.goOn(key, pending: waiting, at: now, now: now)
+        }
+        item.waiting = waiting
         self.items[key] = item
     }
 
@@ -180,8 +223,7 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     }
 
     private mutating func insert(_ action: CacheAction<Value>, for key: Key, version: UInt64, now: Int64) {
-        self.items[key] = Item(waiting: self.pending(action, version: version, now: now))
-        self.line(key, at: now.after(self.options.maximumDelay), hasFailed: false)
+        self.goOn(key, pending: self.pending(action, version: version, now: now), at: nil, now: now)
     }
 
     private func pending(_ action: CacheAction<Value>, version: UInt64, now: Int64) -> Pending {
@@ -189,21 +231,17 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         return Pending(action: action, version: version, offeredAt: now, pauses: pauses)
     }
 
-    private mutating func line(_ key: Key, at due: Int64, hasFailed: Bool) {
-        let position = QueuePosition(due: due, ticket: self.nextTicket)
-        self.holders[self.nextTicket] = key
-        self.nextTicket += 1
-        if hasFailed { self.failed.insert(position) } else { self.fresh.insert(position) }
-    }
-
     // MARK: - Going out
 
     /// When to call ``nextBatch(now:)`` again; `nil` when nothing waits.
     var nextCheck: Int64? {
-        let retry = self.failed.min?.due
-        let first = self.isFull ? .min : self.fresh.min?.due
-        guard let due = [retry, first].compactMap(\.self).min() else { return nil }
-        return max(due, self.backOffUntil)
+        let fresh = self.isFull ? .min : self.fresh.min?.rank
+        var retry = self.retries.isEmpty ? self.paused.min?.rank : .min
+        if self.isTryingSource { retry = nil }
+        let times = [
+            fresh.map { max($0, self.backOffOfFresh.until) }, retry.map { max($0, self.backOffOfRetries.until) },
+        ]
+        return times.compactMap(\.self).min()
     }
 
     /// Whether new changes need not wait for more.
@@ -216,28 +254,70 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// - Parameter now: The current time.
     /// - Returns: Changes of different keys; empty when none is due.
     mutating func nextBatch(now: Int64) -> [Change] {
-        guard now >= self.backOffUntil else { return [] }
-        let takesFresh = self.isFull || self.fresh.min.map { $0.due <= now } ?? false
+        self.endPauses(at: now)
+        let isFreshDue = self.isFull || self.fresh.min.map { $0.rank <= now } ?? false
+        let mayTakeFresh = isFreshDue && now >= self.backOffOfFresh.until
+        let mayRetry = !self.retries.isEmpty && !self.isTryingSource && now >= self.backOffOfRetries.until
+        // After a success the retries have their turn, or a busy queue would never reach them.
+        if mayRetry, !(mayTakeFresh && self.hasLastCallFailed) { return self.takeRetries() }
         var batch: [Change] = []
-        while batch.count < self.share {
-            let isRetry = self.failed.min.map { $0.due <= now } ?? false
-            guard let position = isRetry ? self.failed.min : takesFresh ? self.fresh.min : nil,
-                let key = self.holders[position.ticket], var pending = self.items[key]?.waiting
-            else { break }
-            let isAlone = pending.isAlone || self.isLast(pending.strikes + 1)
-            if isAlone, !batch.isEmpty { break }
-            if isRetry { self.failed.removeMin() } else { self.fresh.removeMin() }
-            self.holders[position.ticket] = nil
-            if pending.attempts > 0 { self.counts.retries &+= 1 }
-            pending.attempts += 1
-            self.items[key] = Item(waiting: nil, inFlight: pending)
-            batch.append(
-                Change(key: key, action: pending.action, version: pending.version, attempt: pending.attempts)
-            )
-            if isAlone { break }
+        while mayTakeFresh, batch.count < self.options.maximumBatch, let position = self.fresh.min,
+            self.take(position, into: &batch)
+        {
+            self.fresh.removeMin()
         }
         return batch
     }
+
+    /// Moves the changes whose own pause has ended to the retries.
+    private mutating func endPauses(at now: Int64) {
+        while let position = self.paused.min, position.rank <= now {
+            self.paused.removeMin()
+            guard let key = self.holders[position.ticket], let attempts = self.items[key]?.waiting?.attempts else {
+                continue
+            }
+            self.retries.insert(QueuePosition(rank: Int64(attempts), ticket: position.ticket))
+            if attempts > 0 { self.items[key]?.waiting?.ticketOfRetry = position.ticket }
+        }
+        self.dropVoidRetries()
+    }
+
+    private mutating func dropVoidRetries() {
+        while let position = self.retries.min, self.holders[position.ticket] == nil { self.retries.removeMin() }
+    }
+
+    /// Takes retries with the same number of attempts, so that a change does not fail because of one that always has.
+    private mutating func takeRetries() -> [Change] {
+        let attempts = self.retries.min?.rank
+        var batch: [Change] = []
+        while batch.count < self.share, let position = self.retries.min, position.rank == attempts,
+            self.take(position, into: &batch)
+        {
+            self.retries.removeMin()
+        }
+        self.dropVoidRetries()
+        self.isTryingSource = self.hasLastCallFailed
+        return batch
+    }
+
+    /// Adds the change at a position to a batch, and returns `false` if it has to wait for the next one.
+    private mutating func take(_ position: QueuePosition, into batch: inout [Change]) -> Bool {
+        guard let key = self.holders[position.ticket], var pending = self.items[key]?.waiting else { return true }
+        if let first = batch.first.flatMap({ self.items[$0.key]?.inFlight }),
+            self.isAlone(first) || self.isAlone(pending)
+        {
+            return false
+        }
+        self.holders[position.ticket] = nil
+        if pending.attempts > 0 { self.counts.retries &+= 1 }
+        pending.attempts += 1
+        pending.ticketOfRetry = nil
+        self.items[key] = Item(waiting: nil, inFlight: pending)
+        batch.append(Change(key: key, action: pending.action, version: pending.version, attempt: pending.attempts))
+        return true
+    }
+
+    private func isAlone(_ pending: Pending) -> Bool { pending.isAlone || self.isLast(pending.strikes + 1) }
 
     private func isLast(_ strike: Int) -> Bool { self.options.maximumAttempts.map { strike >= $0 } ?? false }
 
@@ -257,16 +337,7 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     ) -> Verdict {
         var verdict = Verdict()
         let hasWritten = batch.contains { outcome.hasWritten($0.key) }
-        if hasWritten { self.successes += 1 }
-        switch outcome {
-        case .written, .partial:
-            self.share = min(self.options.maximumBatch, self.share * 2)
-            self.backOff.reset()
-        case .failed:
-            self.share = max(1, self.share / 2)
-            self.backOffUntil = max(self.backOffUntil, now.after(self.backOff.next(using: &generator)))
-        case .interrupted: break
-        }
+        self.pace(after: batch, outcome: outcome, now: now, using: &generator)
         for change in batch {
             guard let item = self.items[change.key], let pending = item.inFlight else { continue }
             var failure: Failure?
@@ -323,10 +394,43 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         return verdict
     }
 
-    /// Puts a change back into the queue, with the time of its next attempt if it has failed.
+    /// Decides on the size of the next retries, and on the pause before the next calls.
+    private mutating func pace(
+        after batch: [Change],
+        outcome: Outcome,
+        now: Int64,
+        using generator: inout some RandomNumberGenerator
+    ) {
+        guard let first = batch.first, let isRetry = self.items[first.key]?.inFlight?.isRetry else { return }
+        if isRetry { self.isTryingSource = false }
+        if case .interrupted = outcome { return }
+        self.hasLastCallFailed = !batch.contains { outcome.hasWritten($0.key) }
+        guard self.hasLastCallFailed else {
+            self.successes += 1
+            if isRetry { self.share = min(self.options.maximumBatch, self.share * 2) }
+            self.backOffOfFresh = BackOff()
+            self.backOffOfRetries = BackOff()
+            return
+        }
+        if case .failed = outcome { self.share = max(1, batch.count / 2) }
+        // A source that refuses a change for good is not down.
+        guard !outcome.isPermanent else { return }
+        if isRetry || self.backOffOfRetries.until <= now {
+            self.backOffOfRetries.extend(from: now, options: self.options, using: &generator)
+        }
+        if !isRetry { self.backOffOfFresh.extend(from: now, options: self.options, using: &generator) }
+    }
+
+    /// Puts a change into the queue, with the time of its next attempt if it or its predecessor has failed.
     private mutating func goOn(_ key: Key, pending: Pending, at retry: Int64?, now: Int64) {
+        var pending = pending
+        pending.isRetry = retry != nil
         self.items[key] = Item(waiting: pending)
-        self.line(key, at: retry ?? pending.offeredAt.after(self.options.maximumDelay), hasFailed: retry != nil)
+        let due = retry ?? pending.offeredAt.after(self.options.maximumDelay)
+        let position = QueuePosition(rank: due, ticket: self.nextTicket)
+        self.holders[self.nextTicket] = key
+        self.nextTicket += 1
+        if pending.isRetry { self.paused.insert(position) } else { self.fresh.insert(position) }
     }
 
     private mutating func putBack(_ key: Key, item: Item, pending: Pending, now: Int64) {

@@ -170,13 +170,16 @@ struct HoldOffTests {
         }
     }
 
-    @Test("a removal on a full tier takes effect, and begins its hold-off when there is room")
+    @Test("a removal on a full tier takes effect, and is not repeated")
     func fullTier() throws {
         try simulate { clock in
             let isFull = Atomic(false)
+            let refusals = Counter()
             var tier = ForwardingTier(inner: MemoryCacheTier(clock: clock))
-            tier.beforeWrite = { _ in
-                if isFull.load(ordering: .relaxed) { throw CacheError(.tierRefused, "the tier is full") }
+            tier.beforeWrite = { namespace in
+                guard isFull.load(ordering: .relaxed), namespace == "c" else { return }
+                refusals.next()
+                throw CacheError(.tierRefused, "the tier is full")
             }
             try await withCacheService(CacheService(tier: tier, clock: clock)) { service in
                 let cache: SharedCache<String, String> = try service.sharedCache("c") {
@@ -186,12 +189,113 @@ struct HoldOffTests {
                 isFull.store(true, ordering: .relaxed)
                 try await cache.remove("a")
                 #expect(try await tier.read(["a"], in: "c").entries[0].payload == nil)
-                isFull.store(false, ordering: .relaxed)
-                try await clock.sleep(for: .seconds(2))
-                #expect(try await cache.value(for: "a") { "old" } == "old")
-                try await clock.sleep(for: .seconds(5.1))
-                #expect(try await cache.value(for: "a") { "new" } == "new")
+                try await clock.sleep(for: .seconds(30))
+                #expect(refusals.value == 1)
+                #expect(service.failures[.invalidation] == nil)
             }
+        }
+    }
+
+    @Test func `explain names a hold-off, and the lock of a write has its own label`() throws {
+        try self.play { scene in
+            let writer = try scene.writer {
+                let explanation = await scene.reader.cache.explain("a")
+                #expect(explanation.tier?.holdOff == .seconds(20))
+                #expect(explanation.description.contains("in the hold-off of a write-through"))
+                let lock = try await scene.reader.locks.status(of: "cache-write/test/a")
+                #expect(lock.holders.first?.owner?.label == "cache write")
+            }
+            try await writer.run { try await writer.cache.writeToSource("new", for: "a") }
+            #expect(await scene.reader.cache.explain("a").tier?.holdOff == nil)
+        }
+    }
+
+    @Test func `a write whose lock service has failed leaves its hold-off for a write with the lock`() throws {
+        try self.play { scene in
+            let stopped = try await withLockService(store: MemoryStore(clock: scene.shared.clock)) { $0 }
+            let service = try CacheService(tier: scene.shared.tier, locks: stopped, clock: scene.shared.clock)
+            try await withCacheService(service) { service in
+                let cache: SharedCache<String, String> = try service.sharedCache("test") {
+                    $0.writing = .through(scene.source)
+                }
+                try await cache.writeToSource("later", for: "a")
+            }
+            // The source ignores this change, whose lock was granted before the other write began.
+            let writer = try scene.writer {}
+            try await writer.run { try await writer.cache.writeToSource("ignored", for: "a") }
+            #expect(try await scene.read() == "later")
+        }
+    }
+
+    enum Writer: CaseIterable { case fails, hangs }
+
+    @Test(arguments: Writer.allCases, [Duration.seconds(60), .seconds(2)])
+    func `a write leaves a stale value for a loader that fails or is late`(writer: Writer, ttl: Duration) throws {
+        for isShared in [true, false] {
+            try simulate { clock in
+                let steps = Steps {
+                    if writer == .hangs { try await clock.sleep(for: .seconds(30)) }
+                    throw Failure()
+                }
+                func configure(_ configuration: inout CacheConfiguration<String, String>) {
+                    configuration.writing = .through(steps)
+                    configuration.options.timeToLive = ttl
+                    configuration.options.staleWhileRevalidate = .seconds(600)
+                    configuration.options.staleIfError = .seconds(3600)
+                    configuration.options.softTimeout = .milliseconds(100)
+                }
+                let node = try Node(Shared(clock: clock), hasBus: true, hasLocks: true, configure)
+                let local = try node.caches.cache("local", configure: configure)
+                @Sendable func read(_ loader: @escaping @Sendable () async throws -> String) async throws -> String {
+                    try await isShared
+                        ? node.cache.value(for: "a", loader: loader) : local.value(for: "a", loader: loader)
+                }
+                try await node.run {
+                    _ = try await read { "old" }
+                    let write = Task.simulated {
+                        try await isShared
+                            ? node.cache.writeToSource("new", for: "a") : local.writeToSource("new", for: "a")
+                    }
+                    for second in 0..<40 {
+                        try await clock.sleep(for: .seconds(1))
+                        let value = try await read {
+                            if second % 2 == 0 { try await clock.sleep(for: .milliseconds(500)) }
+                            throw Failure()
+                        }
+                        #expect(value == "old")
+                    }
+                    await #expect(throws: Failure.self) { try await write.value }
+                    // A source that answers is asked first, also with `staleWhileRevalidate`.
+                    try await clock.sleep(for: .seconds(1))
+                    #expect(try await read { "new" } == "new")
+                    if isShared { try await node.cache.remove("a") } else { local.remove("a") }
+                    await #expect(throws: Failure.self) { try await read { throw Failure() } }
+                }
+            }
+        }
+    }
+
+    @Test(arguments: [0.5, 9.0], [false, true])
+    func `a commit ends its own hold-off, and keeps that of another writer`(seconds: Double, isOwn: Bool) throws {
+        try self.play { scene in
+            let unlocked = try Node(scene.shared, hasBus: true, hasLocks: false) {
+                $0.writing = .through(Steps { throw Failure() })
+            }
+            let writer = try scene.writer {
+                if !isOwn { try? await unlocked.run { try await unlocked.cache.writeToSource("other", for: "a") } }
+                try await scene.pass(seconds)
+                #expect(try await scene.read() == "old")
+                scene.source.put("new", for: "a")
+            }
+            try await writer.run {
+                try await scene.pass(0.1)
+                try await writer.cache.writeToSource("new", for: "a")
+                try await scene.pass(0.1)
+            }
+            #expect(try await scene.read() == "new")
+            scene.source.put("late", for: "a")
+            try await scene.pass(5.1)
+            #expect(try await scene.read() == (isOwn ? "new" : "late"))
         }
     }
 

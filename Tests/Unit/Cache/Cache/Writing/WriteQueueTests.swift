@@ -120,7 +120,7 @@ struct WriteQueueTests {
         let next = try #require(bench.queue.nextCheck)
         #expect(next >= 1_000_000_000)
         bench.now = next
-        #expect(bench.batch().count == 1)
+        #expect(!bench.batch().isEmpty)
     }
 
     @Test("a change that fails on its own does not delay others")
