@@ -9,7 +9,9 @@ package final class PartialListing: Sendable {
     /// The listing of the current task.
     @TaskLocal package static var current: PartialListing?
 
-    /// Whether each server has answered, by its address. The first answer stays, because cursors count the servers.
+    /// Whether each server has answered, by its address.
+    ///
+    /// The first answer stays, because cursors count the servers.
     private let answers = Mutex<[String: Bool]>([:])
 
     /// Creates a listing that has asked no server yet.

@@ -43,6 +43,7 @@ struct RedisClaims: TierClaimStore {
     ///   - keys: The keys; one in a cluster.
     ///   - claimant: Who gets the claims.
     /// - Returns: The reading; `nil` while the slot of the key migrates.
+    /// - Throws: `LockError`.
     func read(_ keys: [String], for claimant: Claimant) async throws(LockError) -> Reading? {
         let length = min(Self.longestValue, RedisCacheTier.maximumPayload / max(1, keys.count))
         var reading = try await self.readOrClaim(keys, for: claimant, length: length, insists: false)
