@@ -2,9 +2,9 @@
 
 import Synchronization
 
-/// Lets a command list what the masters of a cluster have while one of them does not answer.
+/// Lets a command list what the servers of a cluster or of shards have while one of them does not answer.
 ///
-/// Outside of ``run(_:)``, such a master fails the whole list, so that no program takes a part for the whole.
+/// Outside of ``run(_:)``, such a server fails the whole list, so that no program takes a part for the whole.
 package final class PartialListing: Sendable {
     /// The listing of the current task.
     @TaskLocal package static var current: PartialListing?
@@ -30,6 +30,9 @@ package final class PartialListing: Sendable {
     package func run<Result>(_ work: () async throws -> Result) async rethrows -> Result {
         try await Self.$current.withValue(self) { try await work() }
     }
+
+    /// Marks the lists as partial, because a server has not answered.
+    package func leaveOut(_ address: String) { self.answers.withLock { $0[address] = false } }
 
     /// Returns whether a server belongs to the lists, and asks it the first time.
     package func includes(_ address: String, ifItAnswers probe: () async -> Bool) async -> Bool {

@@ -49,11 +49,14 @@ package final class ClaimLocator: Sendable {
             let status = try await shard.status(of: key, in: namespace)
             guard status.isFree else { return status }
         }
-        // Programs that wrap the tier have records where others claim the entry.
-        var holders = try await self.records?.holders(of: [key], in: namespace, isWaiting: false) ?? []
-        holders += try await self.entries?.visibleClaims?.holders(of: [key], in: namespace, isWaiting: false) ?? []
+        var holder =
+            try await self.entries?.visibleClaims?.holders(of: [key], in: namespace, isWaiting: false).first ?? nil
+        if holder == nil {
+            // Programs that wrap the tier have records where others claim the entry. A record can be on another server.
+            holder = try await self.records?.holders(of: [key], in: namespace, isWaiting: false).first ?? nil
+        }
         let resource = Resource(loadOf: key, in: namespace)
-        return ResourceStatus(resource: resource, holders: holders.compactMap(\.self), waiters: [])
+        return ResourceStatus(resource: resource, holders: holder.map { [$0] } ?? [], waiters: [])
     }
 
     /// Returns who has claimed the key of a lock in the tier; `nil` if nobody has, or if it is not the lock of a load.
@@ -73,7 +76,14 @@ package final class ClaimLocator: Sendable {
     package func allClaims() async throws -> [ResourceStatus] {
         if let shards = self.shards {
             var claims: [ResourceStatus] = []
-            for shard in shards.locators { claims += try await shard.allClaims() }
+            for (shard, locator) in zip(shards.tier.shards, shards.locators) {
+                do {
+                    claims += try await locator.allClaims()
+                } catch let error as CacheError where error.isTierOutage {
+                    guard let listing = PartialListing.current else { throw error }
+                    listing.leaveOut(shard.name)
+                }
+            }
             return claims
         }
         async let recorded = self.records?.claimedKeys() ?? []

@@ -188,12 +188,17 @@ final class LoadGuard: Sendable {
         }
     }
 
+    /// Renews all claims; no renewal waits for another, or one silent server would end the claims on the others.
     private func renew() async {
-        for keys in self.claimant.keys.sorted().batches {
-            try? await self.tier.probe { _ in try await self.store.renew(keys, for: self.claimant) }
-        }
         self.state.withLock { $0.renewal = nil }
         self.scheduleRenewal()
+        await withDiscardingTaskGroup { group in
+            for keys in self.claimant.keys.sorted().batches {
+                group.addTask {
+                    try? await self.tier.probe { _ in try await self.store.renew(keys, for: self.claimant) }
+                }
+            }
+        }
     }
 
     // MARK: - Waiting
