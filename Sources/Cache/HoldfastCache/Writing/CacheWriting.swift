@@ -143,8 +143,8 @@ public struct WriteBehindOptions: Sendable {
     ///
     /// 100 by default.
     ///
-    /// For retries, the number is halved after a call that failed as a whole, and doubled after a success. This isolates
-    /// a change that the source rejects.
+    /// The changes of a call that failed as a whole are tried again in halves. This isolates a change that the source
+    /// rejects.
     public var maximumBatch = 100
     /// How long a change waits for others to write with it.
     ///
@@ -182,8 +182,9 @@ public struct WriteBehindOptions: Sendable {
     ///
     /// 50 ms by default.
     ///
-    /// After a call that has written nothing, the retries pause, because the source may be down. New changes pause only
-    /// after such a call with new changes. A change that failed alone also has a pause of its own.
+    /// After a call that has written nothing, changes of its kind pause, because the source may be down: new changes, or
+    /// retries. The halves of a failed batch pause only after more failures than one refused change explains. A change
+    /// that failed alone also has a pause of its own.
     public var shortestPause: Duration = .milliseconds(50)
     /// The longest pause after a failure.
     ///

@@ -8,8 +8,8 @@ import HoldfastCore
 /// Invariants: The last change of a key wins. Two changes of one key are never written at the same time. A change stays
 /// in the queue or among the dead letters until it is written or replaced by a later one.
 ///
-/// Only a success tells a refused change from an outage. So new changes and retries share no call and pause separately,
-/// and after a failed call the changes with the fewest attempts go first.
+/// Only a success tells a refused change from an outage. So the changes wait in lanes that share no call and pause
+/// separately, and a call that fails as a whole is halved until its changes are written or have failed alone.
 struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     typealias Change = CacheChange<Key, Value>
     typealias Letter = DeadLetter<Key, Value>
@@ -80,11 +80,11 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         var strikes = 0
         /// The number of calls with a written change when the last attempt failed; `nil` before that.
         var successesAtFailure: UInt64?
-        /// Whether the next attempt writes the change alone.
-        var isAlone = false
-        var isRetry = false
+        /// The most changes in its next call.
+        var largestBatch: Int
+        var lane = WriteLane.Kind.new
         var pauses: RetrySchedule
-        /// The ticket of its position among the retries, if earlier attempts have put it behind others.
+        /// The ticket of its position in a lane of retries, once its own pause has ended.
         var ticketOfRetry: UInt64?
     }
 
@@ -92,34 +92,6 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     private struct Item: Sendable {
         var waiting: Pending?
         var inFlight: Pending?
-    }
-
-    /// A position in a queue; among equal ranks, the earlier ticket goes first.
-    private struct QueuePosition: Sendable, Comparable {
-        let rank: Int64
-        let ticket: UInt64
-
-        static func < (left: QueuePosition, right: QueuePosition) -> Bool {
-            (left.rank, left.ticket) < (right.rank, right.ticket)
-        }
-    }
-
-    /// The pause after calls that have written nothing, because the source may be down.
-    ///
-    /// It grows by half with each call. A `RetrySchedule` can stay short for many calls, and so would not bound their rate.
-    private struct BackOff: Sendable {
-        private var pause = Duration.zero
-        private(set) var until = Int64.min
-
-        mutating func extend(
-            from now: Int64,
-            options: WriteBehindOptions,
-            using generator: inout some RandomNumberGenerator
-        ) {
-            self.pause = min(max(self.pause, options.shortestPause) * 1.5, options.longestPause)
-            let pause = max(self.pause * Double.random(in: 0.75...1, using: &generator), options.shortestPause)
-            self.until = max(self.until, now.after(pause))
-        }
     }
 
     let options: WriteBehindOptions
@@ -130,12 +102,9 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Whether changes are written without waiting for more.
     var isDraining = false
     private var items: [Key: Item] = [:]
-    /// New changes, by the time at which they are written without waiting for more.
-    private var fresh = Heap<QueuePosition>()
+    private var lanes = WriteLane.Kind.allCases.map { _ in WriteLane() }
     /// Changes that failed, by the end of their own pause.
-    private var paused = Heap<QueuePosition>()
-    /// Those whose pause has ended, by the number of their attempts.
-    private var retries = Heap<QueuePosition>()
+    private var paused = Heap<WriteLane.Position>()
     /// The key of each ticket; a position without one is void.
     private var holders: [UInt64: Key] = [:]
     private var nextTicket: UInt64 = 0
@@ -144,22 +113,20 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     private var hasLastCallFailed = false
     /// Whether a retry finds out if the source works again, for which one call at a time is enough.
     private var isTryingSource = false
-    /// The maximum number of retries in the next call.
-    private var share: Int
-    private var backOffOfFresh = BackOff()
-    private var backOffOfRetries = BackOff()
 
     /// Creates an empty queue.
-    init(_ options: WriteBehindOptions) {
-        self.options = options
-        self.share = options.maximumBatch
+    init(_ options: WriteBehindOptions) { self.options = options }
+
+    private subscript(lane: WriteLane.Kind) -> WriteLane {
+        get { self.lanes[lane.rawValue] }
+        _modify { yield &self.lanes[lane.rawValue] }
     }
 
     /// The number of keys with changes, without dead letters.
     var count: Int { self.items.count }
 
     /// Whether a change waits for another attempt.
-    var isRetrying: Bool { !self.paused.isEmpty || !self.retries.isEmpty }
+    var isRetrying: Bool { !self.paused.isEmpty || self.lanes.dropFirst().contains { !$0.positions.isEmpty } }
 
     /// Whether there is room for a change of a key.
     func hasRoom(for key: Key, besides reserved: Int) -> Bool {
@@ -199,11 +166,13 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         waiting.version = version
         waiting.attempts = 0
         waiting.strikes = 0
-        waiting.isAlone = false
-        // The change keeps its pause, because the source has just rejected this key, but not its rank among the retries.
-        if let ticket = waiting.ticketOfRetry.take() {
-            self.holders[ticket] = nil
-            return self.goOn(key, pending: waiting, at: now, now: now)
+        // The change keeps its pause and the size of its batch, because the source has just rejected this key.
+        if waiting.lane != .new, waiting.lane != .replacing {
+            waiting.lane = .replacing
+            if let ticket = waiting.ticketOfRetry.take() {
+                self.holders[ticket] = nil
+                return self.goOn(key, pending: waiting, at: now)
+            }
         }
         item.waiting = waiting
         self.items[key] = item
@@ -223,30 +192,34 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     }
 
     private mutating func insert(_ action: CacheAction<Value>, for key: Key, version: UInt64, now: Int64) {
-        self.goOn(key, pending: self.pending(action, version: version, now: now), at: nil, now: now)
+        self.goOnAsNew(key, pending: self.pending(action, version: version, now: now))
     }
 
     private func pending(_ action: CacheAction<Value>, version: UInt64, now: Int64) -> Pending {
         let pauses = RetrySchedule(base: self.options.shortestPause, cap: self.options.longestPause)
-        return Pending(action: action, version: version, offeredAt: now, pauses: pauses)
+        return Pending(
+            action: action,
+            version: version,
+            offeredAt: now,
+            largestBatch: self.options.maximumBatch,
+            pauses: pauses
+        )
     }
 
     // MARK: - Going out
 
     /// When to call ``nextBatch(now:)`` again; `nil` when nothing waits.
     var nextCheck: Int64? {
-        let fresh = self.isFull ? .min : self.fresh.min?.rank
-        var retry = self.retries.isEmpty ? self.paused.min?.rank : .min
-        if self.isTryingSource { retry = nil }
-        let times = [
-            fresh.map { max($0, self.backOffOfFresh.until) }, retry.map { max($0, self.backOffOfRetries.until) },
-        ]
-        return times.compactMap(\.self).min()
+        (WriteLane.Kind.allCases.compactMap(self.dueTime) + [self.paused.min?.rank].compactMap(\.self)).min()
     }
 
-    /// Whether new changes need not wait for more.
-    private var isFull: Bool {
-        !self.fresh.isEmpty && (self.isDraining || self.fresh.count >= self.options.maximumBatch)
+    /// When a lane may have its next call; `nil` if it is empty, or waits for the result of a call.
+    private func dueTime(of kind: WriteLane.Kind) -> Int64? {
+        let lane = self[kind]
+        guard let first = lane.positions.min else { return nil }
+        guard kind == .new else { return self.isTryingSource ? nil : lane.pausedUntil }
+        let waitsForMore = !self.isDraining && lane.positions.count < self.options.maximumBatch
+        return waitsForMore ? max(first.rank, lane.pausedUntil) : lane.pausedUntil
     }
 
     /// Takes the changes to write now.
@@ -255,69 +228,58 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// - Returns: Changes of different keys; empty when none is due.
     mutating func nextBatch(now: Int64) -> [Change] {
         self.endPauses(at: now)
-        let isFreshDue = self.isFull || self.fresh.min.map { $0.rank <= now } ?? false
-        let mayTakeFresh = isFreshDue && now >= self.backOffOfFresh.until
-        let mayRetry = !self.retries.isEmpty && !self.isTryingSource && now >= self.backOffOfRetries.until
+        let due = WriteLane.Kind.allCases.filter { self.dueTime(of: $0) ?? .max <= now }
         // After a success the retries have their turn, or a busy queue would never reach them.
-        if mayRetry, !(mayTakeFresh && self.hasLastCallFailed) { return self.takeRetries() }
-        var batch: [Change] = []
-        while mayTakeFresh, batch.count < self.options.maximumBatch, let position = self.fresh.min,
-            self.take(position, into: &batch)
-        {
-            self.fresh.removeMin()
-        }
-        return batch
+        guard let lane = due.first(where: { self.hasLastCallFailed || $0 != .new }) ?? due.first else { return [] }
+        if lane != .new { self.isTryingSource = self.hasLastCallFailed }
+        return self.takeBatch(from: lane)
     }
 
-    /// Moves the changes whose own pause has ended to the retries.
+    /// Moves the changes whose own pause has ended to their lanes.
     private mutating func endPauses(at now: Int64) {
         while let position = self.paused.min, position.rank <= now {
             self.paused.removeMin()
-            guard let key = self.holders[position.ticket], let attempts = self.items[key]?.waiting?.attempts else {
-                continue
-            }
-            self.retries.insert(QueuePosition(rank: Int64(attempts), ticket: position.ticket))
-            if attempts > 0 { self.items[key]?.waiting?.ticketOfRetry = position.ticket }
+            guard let key = self.holders[position.ticket], let pending = self.items[key]?.waiting else { continue }
+            let rank = pending.lane == .split ? pending.largestBatch : pending.strikes
+            self[pending.lane].positions.insert(WriteLane.Position(rank: Int64(rank), ticket: position.ticket))
+            self.items[key]?.waiting?.ticketOfRetry = position.ticket
         }
-        self.dropVoidRetries()
+        for lane in WriteLane.Kind.allCases { _ = self.first(in: lane) }
     }
 
-    private mutating func dropVoidRetries() {
-        while let position = self.retries.min, self.holders[position.ticket] == nil { self.retries.removeMin() }
+    /// Returns the first change of a lane, and drops the void positions before it.
+    private mutating func first(in lane: WriteLane.Kind) -> (key: Key, pending: Pending)? {
+        while let position = self[lane].positions.min {
+            if let key = self.holders[position.ticket], let pending = self.items[key]?.waiting { return (key, pending) }
+            self[lane].positions.removeMin()
+        }
+        return nil
     }
 
-    /// Takes retries with the same number of attempts, so that a change does not fail because of one that always has.
-    private mutating func takeRetries() -> [Change] {
-        let attempts = self.retries.min?.rank
+    private mutating func takeBatch(from lane: WriteLane.Kind) -> [Change] {
         var batch: [Change] = []
-        while batch.count < self.share, let position = self.retries.min, position.rank == attempts,
-            self.take(position, into: &batch)
-        {
-            self.retries.removeMin()
+        var size: Int?
+        while var next = self.first(in: lane) {
+            // The last attempt is made alone, so that it does not fail because of another change.
+            let ownSize = self.isLast(next.pending.strikes + 1) ? 1 : next.pending.largestBatch
+            guard ownSize == size ?? ownSize, batch.count < ownSize else { break }
+            size = ownSize
+            self.holders[self[lane].positions.removeMin().ticket] = nil
+            if next.pending.attempts > 0 { self.counts.retries &+= 1 }
+            next.pending.attempts += 1
+            next.pending.ticketOfRetry = nil
+            self.items[next.key] = Item(waiting: nil, inFlight: next.pending)
+            batch.append(
+                Change(
+                    key: next.key,
+                    action: next.pending.action,
+                    version: next.pending.version,
+                    attempt: next.pending.attempts
+                )
+            )
         }
-        self.dropVoidRetries()
-        self.isTryingSource = self.hasLastCallFailed
         return batch
     }
-
-    /// Adds the change at a position to a batch, and returns `false` if it has to wait for the next one.
-    private mutating func take(_ position: QueuePosition, into batch: inout [Change]) -> Bool {
-        guard let key = self.holders[position.ticket], var pending = self.items[key]?.waiting else { return true }
-        if let first = batch.first.flatMap({ self.items[$0.key]?.inFlight }),
-            self.isAlone(first) || self.isAlone(pending)
-        {
-            return false
-        }
-        self.holders[position.ticket] = nil
-        if pending.attempts > 0 { self.counts.retries &+= 1 }
-        pending.attempts += 1
-        pending.ticketOfRetry = nil
-        self.items[key] = Item(waiting: nil, inFlight: pending)
-        batch.append(Change(key: key, action: pending.action, version: pending.version, attempt: pending.attempts))
-        return true
-    }
-
-    private func isAlone(_ pending: Pending) -> Bool { pending.isAlone || self.isLast(pending.strikes + 1) }
 
     private func isLast(_ strike: Int) -> Bool { self.options.maximumAttempts.map { strike >= $0 } ?? false }
 
@@ -349,27 +311,29 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                 isItsOwn = true
             case .failed(let all): failure = all
             case .interrupted:
-                self.putBack(change.key, item: item, pending: pending, now: now)
+                self.putBack(change.key, item: item, pending: pending)
                 continue
             }
             guard let failure else {
                 verdict.written.append(change)
                 self.counts.written &+= 1
                 self.items[change.key] = nil
-                if let next = item.waiting { self.goOn(change.key, pending: next, at: nil, now: now) }
+                if let next = item.waiting { self.goOnAsNew(change.key, pending: next) }
                 continue
             }
             self.counts.failures &+= 1
-            var pauses = pending.pauses
-            let pause = isItsOwn ? now.after(pauses.next(using: &generator)) : now
-            if let next = item.waiting {
+            var retry = pending
+            retry.lane = isItsOwn ? .refused : .split
+            if case .failed = outcome { retry.largestBatch = (batch.count + 1) / 2 }
+            let pause = isItsOwn ? now.after(retry.pauses.next(using: &generator)) : now
+            if var next = item.waiting {
                 // A later change has replaced this one.
                 self.counts.coalesced &+= 1
-                self.goOn(change.key, pending: next, at: pause, now: now)
+                next.lane = .replacing
+                next.largestBatch = retry.largestBatch
+                self.goOn(change.key, pending: next, at: pause)
                 continue
             }
-            var retry = pending
-            retry.pauses = pauses
             // While no change is written, the source may be down, and that is waited out.
             let isStrike = hasWritten || self.successes > pending.successesAtFailure ?? .max
             if isStrike { retry.strikes += 1 }
@@ -385,58 +349,63 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
                     continue
                 }
                 verdict.isDeadLetterQueueFull = true
-                self.goOn(change.key, pending: retry, at: now.after(self.options.longestPause), now: now)
+                self.goOn(change.key, pending: retry, at: now.after(self.options.longestPause))
                 continue
             }
-            if isOver { retry.isAlone = true }
-            self.goOn(change.key, pending: retry, at: pause, now: now)
+            self.goOn(change.key, pending: retry, at: pause)
         }
         return verdict
     }
 
-    /// Decides on the size of the next retries, and on the pause before the next calls.
+    /// Decides on the pause before the next calls.
     private mutating func pace(
         after batch: [Change],
         outcome: Outcome,
         now: Int64,
         using generator: inout some RandomNumberGenerator
     ) {
-        guard let first = batch.first, let isRetry = self.items[first.key]?.inFlight?.isRetry else { return }
-        if isRetry { self.isTryingSource = false }
+        guard let first = batch.first, let lane = self.items[first.key]?.inFlight?.lane else { return }
+        if lane != .new { self.isTryingSource = false }
         if case .interrupted = outcome { return }
         self.hasLastCallFailed = !batch.contains { outcome.hasWritten($0.key) }
         guard self.hasLastCallFailed else {
             self.successes += 1
-            if isRetry { self.share = min(self.options.maximumBatch, self.share * 2) }
-            self.backOffOfFresh = BackOff()
-            self.backOffOfRetries = BackOff()
+            for lane in WriteLane.Kind.allCases { self[lane].resume() }
             return
         }
-        if case .failed = outcome { self.share = max(1, batch.count / 2) }
         // A source that refuses a change for good is not down.
         guard !outcome.isPermanent else { return }
-        if isRetry || self.backOffOfRetries.until <= now {
-            self.backOffOfRetries.extend(from: now, options: self.options, using: &generator)
-        }
-        if !isRetry { self.backOffOfFresh.extend(from: now, options: self.options, using: &generator) }
+        // One refused change fails a retry for each halving of its batch, so that many are no sign of an outage.
+        let halvings = Int.bitWidth - self.options.maximumBatch.leadingZeroBitCount
+        let toleratedCalls = lane == .split ? halvings : 0
+        self[lane].backOff(afterMoreThan: toleratedCalls, now: now, options: self.options, using: &generator)
     }
 
-    /// Puts a change into the queue, with the time of its next attempt if it or its predecessor has failed.
-    private mutating func goOn(_ key: Key, pending: Pending, at retry: Int64?, now: Int64) {
+    /// Puts a change into the queue, with the time of its next attempt; it or its predecessor has failed.
+    private mutating func goOn(_ key: Key, pending: Pending, at due: Int64) {
+        let position = self.position(for: key, pending: pending, at: due)
+        self.paused.insert(position)
+    }
+
+    private mutating func goOnAsNew(_ key: Key, pending: Pending) {
         var pending = pending
-        pending.isRetry = retry != nil
-        self.items[key] = Item(waiting: pending)
-        let due = retry ?? pending.offeredAt.after(self.options.maximumDelay)
-        let position = QueuePosition(rank: due, ticket: self.nextTicket)
-        self.holders[self.nextTicket] = key
-        self.nextTicket += 1
-        if pending.isRetry { self.paused.insert(position) } else { self.fresh.insert(position) }
+        pending.lane = .new
+        let position = self.position(for: key, pending: pending, at: pending.offeredAt.after(self.options.maximumDelay))
+        self[.new].positions.insert(position)
     }
 
-    private mutating func putBack(_ key: Key, item: Item, pending: Pending, now: Int64) {
+    /// Makes a change the one that waits for its key, and gives it a ticket.
+    private mutating func position(for key: Key, pending: Pending, at due: Int64) -> WriteLane.Position {
+        self.items[key] = Item(waiting: pending)
+        self.nextTicket += 1
+        self.holders[self.nextTicket] = key
+        return WriteLane.Position(rank: due, ticket: self.nextTicket)
+    }
+
+    private mutating func putBack(_ key: Key, item: Item, pending: Pending) {
         var pending = item.waiting ?? pending
         if item.waiting == nil { pending.attempts -= 1 } else { self.counts.coalesced &+= 1 }
-        self.goOn(key, pending: pending, at: nil, now: now)
+        self.goOnAsNew(key, pending: pending)
     }
 
     // MARK: - Dead letters

@@ -111,11 +111,16 @@ struct WriteQueueTests {
         #expect(bench.batch().isEmpty)
     }
 
-    @Test("after a failed call, all changes pause")
+    @Test("after a failed call, new changes pause while its halves are tried")
     func rest() throws {
         var bench = Bench { $0.maximumBatch = 2 }
         for key in ["a", "b", "c", "d"] { bench.offer(key, "1") }
         _ = bench.finish(bench.batch(), broken)
+        for key in ["a", "b"] {
+            let half = bench.batch()
+            #expect(half.map(\.key) == [key])
+            _ = bench.finish(half, broken)
+        }
         #expect(bench.batch().isEmpty)
         let next = try #require(bench.queue.nextCheck)
         #expect(next >= 1_000_000_000)
