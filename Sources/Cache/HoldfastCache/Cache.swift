@@ -51,6 +51,9 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let sizer: EntrySizer<Key, Value>
     @usableFromInline
     let onRemoval: (@Sendable (Key, Value, RemovalCause) -> Void)?
+    /// ``CacheConfiguration/validation``.
+    @usableFromInline
+    let validation: (@Sendable (Value) throws -> Void)?
     let eviction: Eviction
     @usableFromInline
     let access = AccessObservation<Key>()
@@ -115,6 +118,7 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
         self.capacity = configuration.capacity.limit
         self.onRemoval = configuration.onRemoval
+        self.validation = configuration.validation
         self.eviction = configuration.eviction
         self.groups = configuration.group.map { group in GroupTable { group($0.unboxed()) } }
         let count = configuration.shardCount
@@ -250,7 +254,7 @@ extension Cache {
 
     /// Loads the values of several keys.
     ///
-    /// Keys that are missing in the result have no value.
+    /// Keys that are missing in the result have no value. ``NotFound`` from a call with several keys fails them all.
     public typealias BatchLoader = @Sendable ([Key], LoadContext<Value>) async throws -> [Key: Value]
 
     // MARK: - One key
@@ -528,10 +532,12 @@ extension Cache {
     ///   - value: The value.
     ///   - key: The key.
     ///   - options: Options of the entry; `nil` for the cache's options.
-    /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument``; nothing has changed then.
+    /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument``, also with the error of
+    ///   ``CacheConfiguration/validation`` as its cause; nothing has changed then.
     @inlinable
     @inline(__always)
     public func set(_ value: Value, for key: Key, options: CacheOptions? = nil) throws(CacheError) {
+        if self.validation != nil { try self.validate(value) }
         if options != nil || !self.keyTags.isEmpty {
             let options = try self.options(for: key, given: options)
             self.passUpwards(options.tags)
@@ -640,6 +646,17 @@ extension Cache {
         }
     }
 
+    @usableFromInline
+    func validate(_ value: Value) throws(CacheError) {
+        do { try self.validation?(value) } catch {
+            throw CacheError(
+                .invalidArgument,
+                "the validation of cache '\(self.name)' rejects the value",
+                underlying: error
+            )
+        }
+    }
+
     /// Replaces a value by a new one that is computed from it, also when others change it at the same time.
     ///
     /// - Parameters:
@@ -649,7 +666,7 @@ extension Cache {
     ///     Called without a lock, and again when the entry was changed meanwhile.
     /// - Returns: The new value.
     /// - Throws: ``CacheError`` with code ``CacheError/Code/conflict`` after ten thousand attempts, or the error of
-    ///   `change`; nothing has changed then.
+    ///   `change` or of ``CacheConfiguration/validation``; nothing has changed then.
     @discardableResult
     public func update(
         _ key: Key,
@@ -664,6 +681,7 @@ extension Cache {
             let generation = self.generations.current
             let (old, version) = self.present(key, hash: hash)
             let new = try change(old)
+            if let new { try self.validation?(new) }
             let tags = self.generations.tags(options.tags)
             let weight = new.map { self.weight(key, content: .value($0)) } ?? 0
             let now = self.service.clock.now

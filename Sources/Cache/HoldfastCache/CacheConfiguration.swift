@@ -88,8 +88,8 @@ public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sen
     public var readableSchemaVersions: Set<UInt32> = []
     /// Throws an error for a value that must not be used.
     ///
-    /// Called for each value that is read from the shared tier, which then counts as a miss, and for each value before
-    /// it is written there or to the source, where the error fails the write.
+    /// Called for each value that enters the cache. The error fails a write, or the load of that key; a value from the
+    /// shared tier counts as a miss.
     public var validation: (@Sendable (Value) throws -> Void)?
     /// The lease of the lock under which one process loads a key for all.
     ///

@@ -23,6 +23,8 @@ protocol ErasedCache: DependentCache {
     func access(_ key: BoxedKey, by access: inout EntryAccess, body: (inout EntryAccess, inout EntryTable) -> Void)
     /// Calls the weigher; use ``weight(of:content:)``.
     func weigh(_ key: BoxedKey, content: BoxedContent) -> Int
+    /// Returns the content, or throws the error of ``CacheConfiguration/validation`` for its value.
+    func validated(_ content: BoxedContent) throws -> BoxedContent
     /// The string of a key, also in a cache without a tier; `nil` unless it is a ``CacheKey``.
     func text(of key: BoxedKey) -> String?
     /// The tags that every entry of a key has; call it without a lock.
@@ -98,6 +100,11 @@ extension Cache: ErasedCache {
 
     func weigh(_ key: BoxedKey, content: BoxedContent) -> Int {
         self.weight(key.unboxed(), content: Content(content))
+    }
+
+    func validated(_ content: BoxedContent) throws -> BoxedContent {
+        if let validation = self.validation, content.hasValue { try validation(content.get(as: Value.self)) }
+        return content
     }
 
     func text(of key: BoxedKey) -> String? { self.keyName?(key.unboxed()) }

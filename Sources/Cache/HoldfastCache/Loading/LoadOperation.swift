@@ -422,7 +422,7 @@ final class LoadOperation: Sendable {
             }
             contents = .success(loaded)
         } catch {
-            contents = error is NotFound ? .success(items.map { _ in .notFound }) : .failure(error)
+            contents = Self.contents(after: error, keyCount: items.count)
         }
         // A cancelled stream ends early and `try?` gives `nil`, so the result may be a part of the value.
         if Task.isCancelled, case .success = contents { contents = .failure(CancellationError()) }
@@ -436,6 +436,14 @@ final class LoadOperation: Sendable {
         }
         self.end(items, with: results)
         await self.loadGuard?.release()
+    }
+
+    /// What an error of the loader means; `NotFound` cannot tell which of several keys has no value.
+    private static func contents(after error: any Error, keyCount: Int) -> Result<[BoxedContent], any Error> {
+        guard error is NotFound else { return .failure(error) }
+        guard keyCount > 1 else { return .success([.notFound]) }
+        let message = "a loader of \(keyCount) keys has thrown NotFound; leave a key without a value out of the result"
+        return .failure(CacheError(.invalidArgument, message, underlying: error))
     }
 
     // This and the next three are not inlined, because a task allocates memory for a frame of more than about 1 KB.
@@ -477,7 +485,8 @@ final class LoadOperation: Sendable {
         let isOutdated =
             !settings.inherited.isEmpty && !self.cache.generations.admits(generation, tags: settings.options.tags)
         return items.indices.map { index in
-            var result = LoadResult(contents.map { $0[index] }, settings: settings)
+            let content = contents.flatMap { contents in Result { try self.cache.validated(contents[index]) } }
+            var result = LoadResult(content, settings: settings)
             result.isOutdated = isOutdated
             result.hasOutdatedParts = isOutdated
             result.generation = generation

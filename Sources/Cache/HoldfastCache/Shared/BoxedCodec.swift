@@ -5,7 +5,7 @@ struct BoxedCodec: Sendable {
     let id: UInt8
     /// Whether it is an ``InteropCodec``.
     let isInterop: Bool
-    /// Validates and encodes a value.
+    /// Encodes a value.
     let encode: @Sendable (BoxedContent) throws -> [UInt8]
     /// Decodes and validates a value.
     let decode: @Sendable (ArraySlice<UInt8>) throws(ValueRejection) -> BoxedContent
@@ -13,11 +13,7 @@ struct BoxedCodec: Sendable {
     init<Value: Sendable>(_ codec: some CacheCodec<Value>, validation: (@Sendable (Value) throws -> Void)?) {
         let isOptional = Content<Value>.isOptional
         (self.id, self.isInterop) = (codec.id, codec is any InteropCodec)
-        self.encode = { content in
-            let value = try content.get(as: Value.self)
-            try validation?(value)
-            return try codec.encode(value)
-        }
+        self.encode = { try codec.encode($0.get(as: Value.self)) }
         self.decode = { bytes throws(ValueRejection) in
             let value: Value
             do { value = try codec.decode(bytes) } catch {

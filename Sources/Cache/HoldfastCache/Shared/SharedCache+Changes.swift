@@ -161,7 +161,7 @@ extension SharedCache {
         if metadata.holdOff > 0 { lifetime = Lifetime(metadata, age: 0, options: options, now: now) }
         guard
             let write = try self.tierClient.write(
-                encoded: self.tierClient.encode(content),
+                encoded: self.tierClient.encode(self.memory.validated(content)),
                 for: key.name,
                 metadata: metadata,
                 generation: seen.generation,

@@ -299,7 +299,7 @@ final class TierClient: Sendable {
     ///
     /// The renewal of an unchanged value keeps its bytes.
     ///
-    /// - Throws: When the value is not valid, or cannot be encoded.
+    /// - Throws: When the value cannot be encoded.
     func encode(_ content: BoxedContent, renewing present: TierValue? = nil) throws -> ArraySlice<UInt8>? {
         guard content.hasValue else { return nil }
         let encoded = try self.codec.encode(content)

@@ -140,14 +140,18 @@ struct WarmOperation<Key: CacheKey, Value: Sendable> {
         }
     }
 
-    /// Reads a key as a caller does, but without counting it among the keys that are used.
+    /// Reads a key as a caller does, but without counting it among the keys that are used or storing its absence.
     private static func read(
         _ key: Key,
         of cache: Cache<Key, Value>,
         options: CacheOptions,
         loader: @escaping @Sendable (Key, LoadContext<Value>) async throws -> Value
     ) async throws -> WarmingProgress {
-        let read = cache.read(key, hash: Cache<Key, Value>.hash(key), options: options) { try await loader(key, $0) }
+        var read = cache.read(key, hash: Cache<Key, Value>.hash(key), options: options) { context in
+            RunningLoader.noteUsualLoader()
+            return try await loader(key, context)
+        }
+        read.isPrefetch = true
         do {
             return WarmingProgress(values: try await read.content().hasValue ? 1 : 0)
         } catch {

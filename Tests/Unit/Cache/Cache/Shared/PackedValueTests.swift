@@ -201,7 +201,7 @@ struct PackedValueTests {
         #expect(try await tampered { _ in }.isEmpty)
     }
 
-    @Test("a value that the validation rejects is not written, and the caller of a load gets it all the same")
+    @Test("a value that the validation rejects is neither written nor returned")
     func validation() async throws {
         let shared = Shared()
         let node = try Node(shared, hasBus: false, hasLocks: false) {
@@ -211,10 +211,9 @@ struct PackedValueTests {
         }
         try await withCacheService(node.caches) { _ in
             await #expect(throws: LockError.self) { try await node.cache.set("", for: "k") }
-            let loaded = try await node.cache.value(for: "k") { "" }
+            await #expect(throws: LockError.self) { try await node.cache.value(for: "k") { "" } }
             let stored = try await shared.tier.read(["k"], in: "test").entries[0].payload
-            #expect(loaded == "" && stored == nil)
-            #expect(node.statistics.unshared == 1)
+            #expect(stored == nil)
         }
     }
 }
