@@ -8,6 +8,7 @@ BUILD is a finished debug build with all traits, as `make traits` leaves it. Tes
 Package.swift, with a line for each declaration that programs can use. A line that is gone is a break: keep the declaration,
 deprecated if need be, and add the better one. --new lists what the pages do not have yet, and --write adds it, for a release.
 A missing page is an error; that of a library that is not released yet is empty.
+A call of `Cache` or `SharedCache` that `LoadingCache` lacks is an error.
 With --exact, as in `make release`, a declaration that they do not have is an error too.
 """
 
@@ -51,6 +52,9 @@ HIDDEN = {
     for file in ROOT.glob("Sources/**/*.swift")
     for name in re.findall(r"^(?:package )?protocol (\w+)", file.read_text(encoding="utf-8"), re.MULTILINE)
 }
+# Protocols whose extensions have the calls of these types; the compiler lists such a call only under the protocol.
+ADOPTERS = {"AsyncCache": ["SharedCache", "LoadingCache"]}
+CACHE_CALL = re.compile(r"(?:func|var) (Cache|SharedCache|LoadingCache)\.([^.\s]+?):? ")
 KINDS = {"constructor": "", "enumelement": "case ", "typealias": "typealias ", "associatedtype": "associatedtype "}
 
 
@@ -87,6 +91,24 @@ def lines(node: dict, path: str, module: str) -> list[str]:
     return found
 
 
+def with_adopted(declarations: set[str]) -> set[str]:
+    """The declarations, and the calls of a protocol once more for each type that has them by its conformance."""
+    adopted = {
+        line.replace(f" {protocol}.", f" {adopter}.", 1).replace("Self.", "")
+        for protocol, adopters in ADOPTERS.items()
+        for line in declarations
+        if line.startswith((f"func {protocol}.", f"var {protocol}."))
+        for adopter in adopters
+    }
+    return declarations | adopted
+
+
+def lacking_in_loading_cache(declarations: set[str]) -> list[str]:
+    """The calls that a cache loses when it is given a loader."""
+    calls = {match.groups() for line in declarations if (match := CACHE_CALL.match(line))}
+    return sorted(f"{owner}.{name}" for owner, name in calls if ("LoadingCache", name) not in calls)
+
+
 def digester() -> str:
     """The tool that comes with the compiler."""
     swift = pathlib.Path(shutil.which("swift") or "swift").resolve()
@@ -119,12 +141,14 @@ def declarations(module: str, build: pathlib.Path) -> list[str]:
 
 def main() -> int | str:
     build = pathlib.Path(sys.argv[1])
-    breaks, unwritten, missing = 0, [], []
+    breaks, unwritten, missing, lacking = 0, [], [], []
     for library in sorted({page.stem for page in PAGES.glob("*.txt")} - set(LIBRARIES)):
         print(f"{library}: the library is gone")
         breaks += 1
     for library in LIBRARIES:
         present = {line for module in [library, *EXPORTED.get(library, [])] for line in declarations(module, build)}
+        present = with_adopted(present)
+        lacking += lacking_in_loading_cache(present)
         page = PAGES / f"{library}.txt"
         released = set(page.read_text(encoding="utf-8").splitlines()) if page.exists() else set()
         for line in sorted(released - present):
@@ -144,6 +168,8 @@ def main() -> int | str:
             unwritten.append(library)
     if breaks:
         return "api.py: released programs use what is gone; put it back, deprecated if need be"
+    if lacking:
+        return f"api.py: LoadingCache lacks {', '.join(lacking)}; add the call to an extension of AsyncCache"
     if missing:
         return f"api.py: Tests/API has no page for {', '.join(missing)}; restore it, or add an empty one for a new library"
     if unwritten and "--exact" in sys.argv:

@@ -11,6 +11,7 @@ that begins with ```swift manifest is left to manifests.py. The samples of a pag
 Statements become the body of an asynchronous function; a sample with @main, @Test or an extension stands by itself.
 Context/Common.swift, and Context/PAGE.swift for one page, declare what samples use without saying where it comes from.
 The pages of Docs/Reference.docc share Context/Reference.swift, and README.md shares Context/Vapor.swift.
+Each call of a cache that a page names, in a sample or in its text, must exist on the cache that its first sample creates.
 Samples for Vapor are checked against the stand-ins of Tests/Support/Vapor. The page on Vapor must quote its example unchanged.
 """
 
@@ -38,6 +39,9 @@ SAMPLE = re.compile(r"^```swift *\n(.*?)^```", re.MULTILINE | re.DOTALL)
 STANDS_ALONE = re.compile(r"^(@main|@Test |(public |package |private )?(extension|protocol|actor) )", re.MULTILINE)
 STAND_INS = re.compile(r"^import (FluentPostgresDriver|Queues)$")  # Context/Vapor.swift declares what samples use of these
 QUOTED = {"Vapor": ROOT / "Examples" / "VaporShop" / "Sources" / "VaporShop" / "configure.swift"}
+# A statement that creates a cache, with its closures and its loader, and the name of that cache.
+CREATES_CACHE = re.compile(r"^( *)let (\w+) = try [\w.]*caches\.(?:cache|sharedCache)\(.*\n(?:\1[ }].*\n)*", re.MULTILINE)
+CACHE_CALLS = set(re.findall(r"^func (?:Shared|Loading)?Cache\.(\w+)\(", (ROOT / "Tests/API/HoldfastCache.txt").read_text("utf-8"), re.MULTILINE))
 
 
 def source(page: pathlib.Path) -> tuple[str, int]:
@@ -82,6 +86,21 @@ def compiler(modules: pathlib.Path) -> list[str]:
     return command
 
 
+def missing_calls(page: pathlib.Path, command: list[str], file: pathlib.Path) -> list[str]:
+    """The errors of the compiler for calls that a guide to caches names, and that the cache of its first sample lacks."""
+    samples = file.read_text(encoding="utf-8")
+    cache = CREATES_CACHE.search(samples)
+    if page.parent.name != "Cache" or not cache:
+        return []
+    text = page.read_text(encoding="utf-8")
+    names = set(re.findall(rf"\b{cache[2]}\.(\w+)\(", text)) | (set(re.findall(r"`(\w+)[(`]", text)) & CACHE_CALLS)
+    # Without arguments, a call that exists is at worst ambiguous.
+    uses = "".join(f"_ = {cache[2]}.{name}\n" for name in sorted(names))
+    file.write_text(samples[: cache.end()] + uses + samples[cache.end() :], encoding="utf-8")
+    result = subprocess.run([*command, file, *context(page)], capture_output=True, text=True, check=False)
+    return [line for line in result.stderr.split("\n") if re.match(r"\S+:\d+:\d+: error: .* has no member", line)]
+
+
 def check(page: pathlib.Path, command: list[str]) -> bool:
     """Whether all samples of a page pass; prints what the compiler says otherwise."""
     text, count = source(page)
@@ -92,11 +111,12 @@ def check(page: pathlib.Path, command: list[str]) -> bool:
         file = pathlib.Path(folder, f"{page.stem}Samples.swift")
         file.write_text(text, encoding="utf-8")
         result = subprocess.run([*command, file, *context(page)], capture_output=True, text=True, check=False)
-    errors = [line for line in result.stderr.split("\n") if re.match(r"\S+:\d+:\d+: error: ", line)]
-    if result.returncode:
+        errors = [line for line in result.stderr.split("\n") if re.match(r"\S+:\d+:\d+: error: ", line)]
+        errors = errors or missing_calls(page, command, file)
+    if result.returncode or errors:
         sys.stderr.write(("\n".join(errors) or result.stderr) + "\n")
     sys.stdout.write(f"{page.relative_to(ROOT)}: {count} samples, {len(errors)} errors\n")
-    return result.returncode == 0
+    return result.returncode == 0 and not errors
 
 
 def main() -> int:

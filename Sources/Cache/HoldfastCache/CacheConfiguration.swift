@@ -40,11 +40,7 @@ public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sen
     public var onRemoval: (@Sendable (Key, Value, RemovalCause) -> Void)?
     /// How ``Cache/writeToSource(_:for:options:)`` and ``Cache/removeFromSource(_:)`` write to the source; `nil`
     /// disables them.
-    public var writing: CacheWriting<Key, Value>? {
-        get { self.unvalidatedWriting?.validating(with: self.validation) }
-        set { self.unvalidatedWriting = newValue }
-    }
-    private var unvalidatedWriting: CacheWriting<Key, Value>?
+    public var writing: CacheWriting<Key, Value>?
 
     /// The group of a key for statistics, such as a tenant.
     ///

@@ -300,7 +300,7 @@ public final class CacheService: Sendable {
     /// reached.
     ///
     /// - Parameter tag: The tag.
-    /// - Throws: The first error of ``SharedCache/invalidate(tag:)``, after all caches were tried.
+    /// - Throws: The first error of ``AsyncCache/invalidate(tag:)``, after all caches were tried.
     public func invalidate(tag: String) async throws {
         try await self.awaitBus()
         let caches = self.caches

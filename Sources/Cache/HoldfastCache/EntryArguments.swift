@@ -13,7 +13,8 @@ extension Cache {
     ///   - timeToLive: How long the entry is fresh; `nil` for the setting of the cache.
     ///   - loader: Loads the value; throws ``NotFound`` when there is none.
     /// - Returns: The value.
-    /// - Throws: As ``Cache/value(for:options:loader:)-(_,_,Cache<Key,Value>.Loader)``.
+    /// - Throws: As ``Cache/value(for:options:loader:)``.
+    @_documentation(visibility: internal)
     @inlinable
     @_disfavoredOverload
     public func value(
@@ -39,7 +40,8 @@ extension Cache {
     ///   - options: Options of the entries; `nil` for the cache's options.
     ///   - loader: Loads the missing values.
     /// - Returns: The values of the keys that have one.
-    /// - Throws: As ``Cache/values(for:options:loader:)-(_,_,Cache<Key,Value>.BatchLoader)``.
+    /// - Throws: As ``LoadingCache/values(for:options:)``.
+    @_documentation(visibility: internal)
     @inlinable
     public func values(
         for keys: some Sequence<Key>,
@@ -47,7 +49,12 @@ extension Cache {
         options: CacheOptions? = nil,
         loader: @escaping @Sendable ([Key]) async throws -> [Key: Value]
     ) async throws -> [Key: Value] {
-        try await self.readValues(for: keys, options: options, tags: tags) { keys, _ in try await loader(keys) }
+        try await self.readValues(
+            for: keys,
+            options: options,
+            tags: tags,
+            loader: KeyLoader { keys, _ in try await loader(keys) }
+        )
     }
 
     /// Stores a value with tags or a lifetime of its own, as ``set(_:for:options:)`` does.
@@ -58,6 +65,7 @@ extension Cache {
     ///   - tags: Tags of the entry, in addition to those of the cache.
     ///   - timeToLive: How long the entry is fresh; `nil` for the setting of the cache.
     /// - Throws: As ``set(_:for:options:)``.
+    @_documentation(visibility: internal)
     @_disfavoredOverload
     public func set(_ value: Value, for key: Key, tags: Set<String> = [], timeToLive: Duration? = nil)
         throws(CacheError)
@@ -66,7 +74,7 @@ extension Cache {
     }
 }
 
-extension SharedCache {
+extension AsyncCache {
     /// Returns the value of a key, and loads it with tags or a lifetime of its own if it is missing.
     ///
     /// An entry that lacks one of the tags counts as missing, so each hit computes them. ``CacheConfiguration/tags`` spares
@@ -78,7 +86,8 @@ extension SharedCache {
     ///   - timeToLive: How long the entry is fresh; `nil` for the setting of the cache.
     ///   - loader: Loads the value; throws ``NotFound`` when there is none.
     /// - Returns: The value.
-    /// - Throws: As ``Cache/value(for:options:loader:)-(_,_,Cache<Key,Value>.Loader)``.
+    /// - Throws: As ``Cache/value(for:options:loader:)``.
+    @_documentation(visibility: internal)
     @inlinable
     @_disfavoredOverload
     public func value(
@@ -100,7 +109,8 @@ extension SharedCache {
     ///   - options: Options of the entries; `nil` for the cache's options.
     ///   - loader: Loads the missing values.
     /// - Returns: The values of the keys that have one.
-    /// - Throws: As ``Cache/values(for:options:loader:)-(_,_,Cache<Key,Value>.BatchLoader)``.
+    /// - Throws: As ``LoadingCache/values(for:options:)``.
+    @_documentation(visibility: internal)
     @inlinable
     public func values(
         for keys: some Sequence<Key>,
@@ -119,6 +129,7 @@ extension SharedCache {
     ///   - tags: Tags of the entry, in addition to those of the cache.
     ///   - timeToLive: How long the entry is fresh; `nil` for the setting of the cache.
     /// - Throws: As ``set(_:for:options:)``.
+    @_documentation(visibility: internal)
     @_disfavoredOverload
     public func set(_ value: Value, for key: Key, tags: Set<String> = [], timeToLive: Duration? = nil) async throws {
         try await self.set(value, for: key, options: self.options.with(tags: tags, timeToLive: timeToLive))

@@ -15,6 +15,7 @@ protocol ErasedCache: DependentCache {
     var groups: GroupTable? { get }
     /// The shared tier; `nil` for a cache of this process only.
     var tierClient: TierClient? { get }
+    var feeds: FeedBacklogs { get }
     var isBroadcast: Bool { get }
     var writesBehind: Bool { get }
     var hasWeigher: Bool { get }

@@ -11,13 +11,15 @@ import HoldfastSupport
 /// let caches = try CacheService(tier: RedisCacheTier(redis), bus: RedisCacheBus(redis), locks: locks)
 /// let products = try caches.sharedCache("products", of: Product.self, keyedBy: Int.self) {
 ///     $0.options.timeToLive = .seconds(60)
+/// }.withLoader { id in
+///     try await database.product(id)
 /// }
-/// let product = try await products.value(for: 42) { try await database.product(42) }
+/// let product = try await products.value(for: 42)
 /// try await products.remove(42)  // here, in the tier, and in the memory of every other process
 /// ```
 ///
 /// Create shared caches with ``CacheService/sharedCache(_:of:keyedBy:codec:configure:)``. All processes must configure
-/// a cache alike.
+/// a cache alike. ``AsyncCache`` has the calls.
 ///
 /// Guarantees in addition to those of ``Cache``:
 ///
@@ -46,121 +48,12 @@ import HoldfastSupport
 /// `hardTimeout` of any of its loads.
 ///
 /// **Write-behind.** A change in a write-behind queue is treated as the value of the source, even after a `set`.
-public final class SharedCache<Key: CacheKey, Value: Sendable>: Sendable {
-    /// The memory of this process, which also runs the loads.
-    @usableFromInline
-    package let memory: Cache<Key, Value>
-    let tierClient: TierClient
+public final class SharedCache<Key: CacheKey, Value: Sendable>: AsyncCache {
+    /// The entries of the cache.
+    @_documentation(visibility: internal)
+    public let storage: CacheStorage<Key, Value>
 
-    init(_ memory: Cache<Key, Value>, tierClient: TierClient) {
-        self.memory = memory
-        self.tierClient = tierClient
-    }
-
-    /// The name of the cache, which is also its namespace in the tier.
-    public var name: String { self.memory.name }
-
-    /// Options of entries whose call or loader sets none.
-    public var options: CacheOptions { self.memory.options }
-
-    /// Returns the statistics of this process since the cache was created.
-    ///
-    /// - Returns: The statistics.
-    public func statistics() -> CacheStatistics { self.memory.statistics() }
-
-    // MARK: - Reading
-
-    /// Returns the value of a key from memory or the tier, and loads it if it is missing.
-    ///
-    /// A value in memory needs no round trip. A value in the tier needs one, and one more if it has tags. A load adds
-    /// two on one Redis server, for the lock and the write. On PostgreSQL, the read of a missing key takes its lock.
-    ///
-    /// - Parameters:
-    ///   - key: The key.
-    ///   - options: Options of the entry; `nil` for the cache's options.
-    ///     ``Cache/value(for:options:loader:)-(_,_,Cache<Key,Value>.Loader)`` describes which caller's options apply.
-    ///   - loader: Loads the value; throws ``NotFound`` when there is none.
-    /// - Returns: The value: a fresh one, or a stale one where the options allow it.
-    /// - Throws: As ``Cache/value(for:options:loader:)-(_,_,Cache<Key,Value>.Loader)``.
-    @inlinable
-    @inline(__always)
-    public func value(
-        for key: Key,
-        options: CacheOptions? = nil,
-        loader: @escaping Cache<Key, Value>.Loader
-    ) async throws -> Value {
-        try await self.memory.value(for: key, options: options, loader: loader)
-    }
-
-    /// Returns the value of a key, and loads it if it is missing.
-    ///
-    /// - Parameters:
-    ///   - key: The key.
-    ///   - options: Options of the entry; `nil` for the cache's options.
-    ///   - loader: Loads the value; throws ``NotFound`` when there is none.
-    /// - Returns: The value.
-    /// - Throws: As ``Cache/value(for:options:loader:)-(_,_,Cache<Key,Value>.Loader)``.
-    @inlinable
-    @inline(__always)
-    public func value(
-        for key: Key,
-        options: CacheOptions? = nil,
-        loader: @escaping @Sendable () async throws -> Value
-    ) async throws -> Value {
-        try await self.memory.value(for: key, options: options, loader: loader)
-    }
-
-    /// Returns the values of several keys, and loads those together that are neither in memory nor in the tier.
-    ///
-    /// The loader is called once, with the keys that no other process is loading. All keys share the round trips to the
-    /// tier; their locks are requested at the same time. Keys that another process leaves unloaded are loaded together
-    /// in a further call.
-    ///
-    /// - Parameters:
-    ///   - keys: The keys, in any order and any number.
-    ///   - options: Options of the entries; `nil` for the cache's options.
-    ///   - loader: Loads the missing values. Keys that are missing in the result have no value.
-    /// - Returns: The values of the keys that have one.
-    /// - Throws: As ``Cache/values(for:options:loader:)-(_,_,Cache<Key,Value>.BatchLoader)``.
-    @inlinable
-    public func values(
-        for keys: some Sequence<Key>,
-        options: CacheOptions? = nil,
-        loader: @escaping Cache<Key, Value>.BatchLoader
-    ) async throws -> [Key: Value] {
-        try await self.memory.values(for: keys, options: options, loader: loader)
-    }
-
-    /// Returns the values of several keys, and loads the missing ones together.
-    ///
-    /// - Parameters:
-    ///   - keys: The keys.
-    ///   - options: Options of the entries; `nil` for the cache's options.
-    ///   - loader: Loads the missing values.
-    /// - Returns: The values of the keys that have one.
-    /// - Throws: As ``Cache/values(for:options:loader:)-(_,_,Cache<Key,Value>.BatchLoader)``.
-    @inlinable
-    public func values(
-        for keys: some Sequence<Key>,
-        options: CacheOptions? = nil,
-        loader: @escaping @Sendable ([Key]) async throws -> [Key: Value]
-    ) async throws -> [Key: Value] {
-        try await self.memory.values(for: keys, options: options) { keys, _ in try await loader(keys) }
-    }
-
-    /// Returns the value of a key if the memory of this process has a fresh one.
-    ///
-    /// - Parameter key: The key.
-    /// - Returns: The value; always `nil` unless the cache's ``CacheOptions/consistency`` is `memory`.
-    public func cached(_ key: Key) -> Value? { self.memory.cached(key) }
-
-    /// Returns whether the memory of this process has a fresh value of a key.
-    ///
-    /// Does not count as a read.
-    ///
-    /// - Parameter key: The key.
-    /// - Returns: Whether ``cached(_:)`` would return a value. ``get(_:)`` may still find one in the tier.
-    public func contains(_ key: Key) -> Bool { self.memory.contains(key) }
+    init(_ memory: Cache<Key, Value>) { self.storage = CacheStorage(memory: memory) }
 }
 
 extension CacheService {
@@ -200,7 +93,7 @@ extension CacheService {
         try Self.check(name)
         let tierClient = TierClient(name, configuration: configuration, codec: codec, tier: tier, service: self)
         let memory = Cache(name: name, configuration: configuration, service: self, tierClient: tierClient)
-        let shared = SharedCache(memory, tierClient: tierClient)
+        let shared = SharedCache(memory)
         _ = try self.add(memory) { try await shared.remove($0) }
         return shared
     }
@@ -221,69 +114,5 @@ extension CacheService {
         configure: (inout CacheConfiguration<Key, Value>) -> Void = { _ in }
     ) throws(CacheError) -> SharedCache<Key, Value> {
         try self.sharedCache(name, of: value, keyedBy: key, codec: JSONCacheCodec<Value>(), configure: configure)
-    }
-}
-
-// Reading entries without a loader.
-extension SharedCache {
-    /// Returns the value of a key if memory or the tier has a fresh one.
-    ///
-    /// Needs one round trip if the value is not in memory, and one more for an entry with tags.
-    ///
-    /// - Parameter key: The key.
-    /// - Returns: The value; `nil` when there is none, it is stale, or the key is known to have no value.
-    /// - Throws: ``CacheError`` with code ``CacheError/Code/tierUnavailable`` or ``CacheError/Code/tierRefused`` when
-    ///   the value is not in memory and the tier is down; otherwise as ``get(_:consistency:)`` at the cache's level.
-    public func get(_ key: Key) async throws -> Value? {
-        try await self.get(key, consistency: self.memory.options.consistency)
-    }
-
-    /// Returns the fresh value of a key at a consistency level, without loading it.
-    ///
-    /// - Parameters:
-    ///   - key: The key.
-    ///   - consistency: The level, in place of the cache's.
-    /// - Returns: The value; `nil` when there is none, it is stale, or the key is known to have no value.
-    /// - Throws: ``CacheError`` with a code of the tier when it has to be asked and does not answer, or with code
-    ///   ``CacheError/Code/invalidArgument`` at the level ``CacheOptions/Consistency/source``, which needs a loader.
-    public func get(_ key: Key, consistency: CacheOptions.Consistency) async throws -> Value? {
-        if let check = PartCheck(self.memory, level: consistency) {
-            await check.dropOutdatedEntries(of: [self.memory.box(key)])
-        }
-        if consistency == .memory, let value = self.memory.cachedAtAnyLevel(key) { return value }
-        let boxed = self.memory.box(key)
-        if consistency == .confirmed { self.memory.observe(key, hash: boxed.hash) }
-        let content = try await self.memory.calls.counting(.read, askedToWait: self.options.hardTimeout) {
-            try await self.content(of: boxed, consistency: consistency)
-        }
-        return try? content?.get(as: Value.self)
-    }
-
-    /// Returns the fresh content of a key that memory cannot answer for.
-    private func content(of key: BoxedKey, consistency: CacheOptions.Consistency) async throws -> BoxedContent? {
-        switch consistency {
-        case .memory: break
-        case .confirmed:
-            let requirement = self.memory.requirement(.confirmed)
-            let read = ConsistentRead(cache: self.memory, requirement: requirement, options: self.options)
-            if let content = try await read.confirm([key], tags: self.memory.tags(of:))[key] { return content }
-            self.memory.countMiss(of: key)
-            return nil
-        case .source:
-            throw CacheError(.invalidArgument, "a read from the source needs a loader; use value(for:options:loader:)")
-        }
-        if let queued = self.memory.queuedWrite(of: key) { return queued }
-        let lookups = try await self.memory.fetch(
-            [key],
-            from: self.tierClient,
-            options: self.options,
-            level: .memory,
-            tags: self.memory.tags(of:)
-        )
-        switch lookups.first {
-        case .found(let found)? where found.freshness == .fresh: return found.content
-        case .unreadable?: return self.memory.reclaim(key)
-        default: return nil
-        }
     }
 }

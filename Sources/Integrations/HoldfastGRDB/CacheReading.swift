@@ -33,7 +33,7 @@ extension Cache {
     }
 }
 
-extension SharedCache {
+extension AsyncCache {
     /// Returns the value of a key from memory or the tier, and loads it from a database if it is missing.
     ///
     /// All processes that write to the database must observe it. The entry is invalidated in all processes soon after a

@@ -23,5 +23,4 @@ struct Source: Sendable {
 let database = Source()
 let client = Client()
 let holdfast: HoldfastService = placeholder()
-let pages: SharedCache<String, String> = placeholder()
-let products: SharedCache<Int, Product> = placeholder()
+let products: LoadingCache<Int, Product> = placeholder()

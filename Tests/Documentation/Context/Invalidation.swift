@@ -3,7 +3,10 @@
 import GRDB
 import HoldfastCache
 
-struct Product: Codable, Sendable { var name = "" }
+struct Product: Codable, Sendable {
+    var name = ""
+    var brand = ""
+}
 
 struct Article: Codable, Identifiable, FetchableRecord, PersistableRecord {
     var id: Int64
@@ -18,5 +21,5 @@ struct Source: Sendable {
 
 let database = Source()
 let holdfast: HoldfastService = placeholder()
-let pages: SharedCache<String, String> = placeholder()
-let products: SharedCache<Int, Product> = placeholder()
+let pages: LoadingCache<Int, String> = placeholder()
+let products: LoadingCache<Int, Product> = placeholder()

@@ -2,7 +2,9 @@
 
 import HoldfastCache
 
-struct Template: Sendable {}
+struct Template: Sendable {
+    init(compiling name: String) async throws {}
+}
 
 struct Source: Sendable {
     func price(_ name: String) async throws -> Int { placeholder() }
@@ -10,4 +12,4 @@ struct Source: Sendable {
 
 let supplier = Source()
 let holdfast: HoldfastService = placeholder()
-let prices: SharedCache<String, Int> = placeholder()
+let prices: LoadingCache<String, Int> = placeholder()

@@ -1,9 +1,16 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastEncryption
 
 struct Product: Codable, Sendable {}
 struct Session: Codable, Sendable {}
 enum PriceError: Error { case notPositive }
 
+struct Source: Sendable {
+    func product(_ id: Int) async throws -> Product { placeholder() }
+}
+
+let database = Source()
 let holdfast: HoldfastService = placeholder()
+let keys: RotatingKeyRing = placeholder()

@@ -8,6 +8,8 @@ struct Source: Sendable {
     func products(_ ids: [Int]) async throws -> [Int: Product] { placeholder() }
 }
 
+func serveRequests() async throws {}
+
 let database = Source()
 let holdfast: HoldfastService = placeholder()
 let products: LoadingCache<Int, Product> = placeholder()

@@ -16,4 +16,4 @@ struct Source: Sendable {
 let database = Source()
 let holdfast: HoldfastService = placeholder()
 let order = Order()
-let orders: SharedCache<Int, Order> = placeholder()
+let orders: LoadingCache<Int, Order> = placeholder()

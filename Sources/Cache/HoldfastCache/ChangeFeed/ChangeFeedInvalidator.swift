@@ -137,7 +137,7 @@ public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
         let reason = failure ?? CacheError(.tierUnavailable, "the change feed has ended")
         health.begin(.source)
         health.report(reason)
-        for cache in self.invalidator.ownCaches { cache.tierClient?.feeds.stopWaiting(for: self.invalidator.id) }
+        for cache in self.invalidator.ownCaches { cache.feeds.stopWaiting(for: self.invalidator.id) }
         self.onInterruption(failure)
         if !hasWorked { throw reason }
     }

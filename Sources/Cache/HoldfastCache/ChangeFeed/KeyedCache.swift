@@ -24,15 +24,7 @@ extension Cache: KeyedCache {
     }
 }
 
-extension SharedCache: KeyedCache {
-    /// Gives every entry of a key further tags, and removes the entries that are in memory.
-    ///
-    /// - Parameter tags: Returns the tags of a key.
-    @_documentation(visibility: internal)
-    public func addTags(_ tags: @escaping @Sendable (Key) -> Set<String>) { self.memory.addTags(tags) }
-}
-
-extension LoadingCache: KeyedCache {
+extension AsyncCache {
     /// Gives every entry of a key further tags, and removes the entries that are in memory.
     ///
     /// - Parameter tags: Returns the tags of a key.

@@ -37,9 +37,10 @@ package final class TableInvalidator: Sendable {
     /// Hides what the tiers have from before now; reads wait for a feed that can tell which of it has changed.
     func distrustOlderEntries(until feed: (any ResumableChangeFeed)?) {
         for cache in self.ownCaches {
-            guard let feeds = cache.tierClient?.feeds else { continue }
-            feeds[self.id] = FeedBacklog(tags: [self.tags.anyChange], time: cache.now)
-            if let feed { feeds.expect(self.id, orphans: self.tags.formerTags(of: feed.tables)) }
+            defer { cache.feeds.starting.add(self.id) }
+            guard cache.isShared else { continue }
+            cache.feeds[self.id] = FeedBacklog(tags: [self.tags.anyChange], time: cache.now)
+            if let feed { cache.feeds.expect(self.id, orphans: self.tags.formerTags(of: feed.tables)) }
             cache.invalidate(.tag(self.tags.anyChange), generation: .max, from: .suspicion)
         }
     }
@@ -48,7 +49,7 @@ package final class TableInvalidator: Sendable {
     func catchUp(except others: [any ErasedCache] = []) {
         self.invalidate(.unknown, except: others)
         for cache in self.ownCaches where !others.contains(where: { $0 === cache }) {
-            cache.tierClient?.feeds[self.id] = nil
+            cache.feeds[self.id] = nil
         }
     }
 

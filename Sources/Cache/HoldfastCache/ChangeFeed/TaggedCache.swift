@@ -46,7 +46,7 @@ extension Cache: TaggedCache, OwnTaggedCache {
     public func invalidateInTier(tag: String) async {}
 }
 
-extension SharedCache: TaggedCache, OwnTaggedCache {
+extension AsyncCache {
     var erased: any ErasedCache { self.memory }
 
     /// Invalidates a tag in this process before it returns, and in all others in a task of the cache service.
@@ -56,41 +56,24 @@ extension SharedCache: TaggedCache, OwnTaggedCache {
     /// - Throws: `CacheError` when the tag is too long, or the service has stopped.
     @_documentation(visibility: internal)
     public func beginInvalidation(of tag: String) throws(CacheError) -> ScheduledInvalidation? {
+        guard let shared = self.shared else { return self.memory.beginInvalidation(of: tag) }
         try CacheLimits.check(.tag(tag), in: self.name)
         guard self.memory.service.state.withLock({ $0.phase != .stopped }) else {
             self.memory.invalidate(tag: tag)
             throw CacheError(.notRunning, "the cache service has stopped")
         }
-        self.tierClient.recovery.begin(.tag(tag))
+        shared.tierClient.recovery.begin(.tag(tag))
         self.memory.invalidate(tag: tag)
         return nil
     }
 
-    /// Invalidates a tag in all processes.
+    /// Invalidates a tag in all processes, if the cache is shared.
     ///
     /// - Parameter tag: The tag.
     /// - Throws: `CacheError` when the tier is down.
     @_documentation(visibility: internal)
-    public func invalidateInTier(tag: String) async throws { try await self.invalidate(tag: tag) }
+    public func invalidateInTier(tag: String) async throws { try await self.shared?.invalidate(.tag(tag)) }
 }
 
-extension LoadingCache: TaggedCache, OwnTaggedCache {
-    var erased: any ErasedCache { self.memory }
-
-    /// Begins to invalidate a tag in the cache.
-    ///
-    /// - Parameter tag: The tag.
-    /// - Returns: `nil`, because the invalidation cannot be cancelled.
-    /// - Throws: `CacheError` when the tag is too long for a shared cache, or its service has stopped.
-    @_documentation(visibility: internal)
-    public func beginInvalidation(of tag: String) throws(CacheError) -> ScheduledInvalidation? {
-        try self.base.beginInvalidation(of: tag)
-    }
-
-    /// Invalidates a tag in the shared tier, if there is one.
-    ///
-    /// - Parameter tag: The tag.
-    /// - Throws: `CacheError` when the tier is down.
-    @_documentation(visibility: internal)
-    public func invalidateInTier(tag: String) async throws { try await self.base.invalidateInTier(tag: tag) }
-}
+extension SharedCache: OwnTaggedCache {}
+extension LoadingCache: OwnTaggedCache {}

@@ -4,7 +4,7 @@ public import HoldfastCore
 
 /// What a read of one key would return now, and why.
 ///
-/// Created by ``Cache/explain(_:)`` and ``SharedCache/explain(_:)``, which change nothing and do not count as reads.
+/// Created by ``Cache/explain(_:)`` and ``AsyncCache/explain(_:)``, which change nothing and do not count as reads.
 /// The next read may have another result. An explanation contains the key, tags, versions and times, and the type and
 /// code of errors, but never a value.
 ///

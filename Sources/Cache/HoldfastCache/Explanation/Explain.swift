@@ -188,7 +188,7 @@ extension Cache {
     package var lingeringLoaders: Int { self.counts.lingeringLoaders }
 }
 
-extension SharedCache {
+extension AsyncCache {
     /// Explains what a read of a key would return now, including the tier and the lock of the key.
     ///
     /// Changes nothing, and does not count as a read. Needs one round trip to the tier, one more for an entry with
@@ -236,7 +236,7 @@ extension Cache {
 extension CacheService {
     /// Explains what a read of a key would return now, for tools that know only names.
     ///
-    /// The same as ``Cache/explain(_:)`` and ``SharedCache/explain(_:)``.
+    /// The same as ``Cache/explain(_:)`` and ``AsyncCache/explain(_:)``.
     ///
     /// - Parameters:
     ///   - key: The text of the key (``CacheKey/cacheKey``).

@@ -215,9 +215,9 @@ extension Cache where Key: CacheKey {
     }
 }
 
-// Scheduled invalidations of a shared cache, for all processes.
-extension SharedCache {
-    /// Removes a key from the shared cache after a delay.
+// Scheduled invalidations of a cache that may be shared, for all processes.
+extension AsyncCache {
+    /// Removes a key from the cache after a delay.
     ///
     /// The earliest of several removals of a key that this process has scheduled replaces the others. When the tier is
     /// down at that time, ``CacheStatistics/invalidationFailures`` and an event report that, and the service repeats
@@ -234,7 +234,7 @@ extension SharedCache {
         try self.plan(.key(key), after: delay) { try await $0.remove(key) }
     }
 
-    /// Invalidates a tag in the shared cache after a delay.
+    /// Invalidates a tag in the cache after a delay.
     ///
     /// - Parameters:
     ///   - tag: The tag.
@@ -246,7 +246,7 @@ extension SharedCache {
         try self.plan(.tag(tag), after: delay) { try await $0.invalidate(tag: tag) }
     }
 
-    /// Removes all entries of the shared cache whose key starts with a prefix, after a delay.
+    /// Removes all entries of the cache whose key starts with a prefix, after a delay.
     ///
     /// - Parameters:
     ///   - prefix: The prefix, compared by bytes.
@@ -254,11 +254,12 @@ extension SharedCache {
     /// - Returns: The scheduled invalidation.
     /// - Throws: As ``remove(_:after:)``.
     @discardableResult
-    public func invalidate(prefix: String, after delay: Duration) throws(CacheError) -> ScheduledInvalidation {
+    public func invalidate(prefix: String, after delay: Duration) throws(CacheError) -> ScheduledInvalidation
+    where Key: CacheKey {
         try self.plan(.prefix(prefix), after: delay) { try await $0.invalidate(prefix: prefix) }
     }
 
-    /// Removes all entries of the shared cache after a delay.
+    /// Removes all entries of the cache after a delay.
     ///
     /// - Parameter delay: The delay; see ``remove(_:after:)``.
     /// - Returns: The scheduled invalidation.
@@ -271,7 +272,7 @@ extension SharedCache {
     private func plan(
         _ scope: InvalidationPlans<Key>.Scope,
         after delay: Duration,
-        action: @escaping @Sendable (SharedCache) async throws -> Void
+        action: @escaping @Sendable (Self) async throws -> Void
     ) throws(CacheError) -> ScheduledInvalidation {
         try self.memory.plans.plan(scope, after: delay, in: self.memory.service) {
             do { try await action(self) } catch { self.memory.invalidationFailed(error) }

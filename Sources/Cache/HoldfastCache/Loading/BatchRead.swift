@@ -9,6 +9,11 @@ struct BatchRead {
     private let cache: any ErasedCache
     private let options: CacheOptions
     private let loader: LoadOperation.Loader
+    /// Whether the loader gets one key at a time; see ``LoadQueue``.
+    var takesOneKey = false
+    /// Whether the keys are loaded ahead, so that the error of a key goes into ``failures`` and does not end the read.
+    var isPrefetch = false
+    private(set) var failures: [BoxedKey: any Error] = [:]
     /// The loads that the caller has joined and not yet waited for.
     private var waits: ArraySlice<Wait> = []
     /// When the caller gives up; `nil` before it has waited.
@@ -41,22 +46,27 @@ struct BatchRead {
         BoxedContent]
     {
         defer { for case (let read, .wait(let load, let caller, _, _)) in self.waits { read.leave(load, as: caller) } }
-        let isPrefetch = AccessContext.isPrefetch
-        let requirement = self.cache.requirement(isPrefetch ? .memory : self.options.consistency)
-        if !isPrefetch, let check = PartCheck(self.cache, level: self.options.consistency) {
+        let requirement = self.cache.requirement(self.isPrefetch ? .memory : self.options.consistency)
+        if !self.isPrefetch, let check = PartCheck(self.cache, level: self.options.consistency) {
             try await check.run(for: keys, options: self.options)
         }
         if requirement.isStrict {
             self.contents = try await ConsistentRead(cache: self.cache, requirement: requirement, options: self.options)
                 .begin(keys, tags: tags)
         }
-        var reads = try keys.filter { self.contents[$0] == nil }.map { key in
+        var reads: [KeyRead] = []
+        for key in keys where self.contents[key] == nil {
             var read = KeyRead(cache: self.cache, key: key, options: self.options, loader: self.loader)
-            read.isPrefetch = isPrefetch
+            read.isPrefetch = self.isPrefetch
+            read.isQueued = self.takesOneKey
             read.requirement = requirement
             read.ownTags = tags(key)
-            if !read.ownTags.isEmpty { try read.options.validate() }
-            return read
+            do {
+                if !read.ownTags.isEmpty { try read.options.validate() }
+                reads.append(read)
+            } catch {
+                try self.fail(key, with: error)
+            }
         }
         while !reads.isEmpty {
             let deadline = self.deadline ?? self.cache.now.after(self.options.hardTimeout)
@@ -66,17 +76,28 @@ struct BatchRead {
         return self.contents
     }
 
+    /// Throws the error of a key, unless the read goes on without that key.
+    private mutating func fail(_ key: BoxedKey, with error: any Error) throws {
+        guard self.isPrefetch, !Task.isCancelled, self.cache.service.isRunning else { throw error }
+        self.failures[key] = error
+    }
+
     /// Reads memory, and starts one operation for the keys that nobody loads.
     private mutating func lookUp(_ reads: [KeyRead]) async throws {
-        // All keys share it: a caller that waits for one of them waits for the loader, and so for all.
-        let id = self.cache.service.nextLoad()
+        // The keys of one call of the loader share it: a caller that waits for one of them waits for all.
+        let commonID = self.cache.service.nextLoad()
         var requests: [LoadRequest] = []
         do {
             for read in reads {
                 let isFirst = self.deadline == nil
-                let (step, request) = try await read.lookUp(isFirst: isFirst, as: id, isAdmitted: !requests.isEmpty)
-                if let request { requests.append(request) }
-                self.waits.append((read, step))
+                let id = self.takesOneKey ? self.cache.service.nextLoad() : commonID
+                do {
+                    let (step, request) = try await read.lookUp(isFirst: isFirst, as: id, isAdmitted: !requests.isEmpty)
+                    if let request { requests.append(request) }
+                    self.waits.append((read, step))
+                } catch {
+                    try self.fail(read.key, with: error)
+                }
             }
         } catch {
             // Other callers may have joined the loads.
@@ -100,7 +121,8 @@ struct BatchRead {
         while !self.waits.isEmpty {
             var blocked: [(read: KeyRead, blockage: KeyRead.Blockage)] = []
             while case (var read, let step)? = self.waits.popFirst() {
-                switch try await read.finish(step, by: deadline, isFirst: self.deadline == nil, soft: soft) {
+                switch try await self.finish(step, of: read, by: deadline, soft: soft) {
+                case nil: break
                 case .content(let content): self.contents[read.key] = content
                 case .readAgain: again.append(read)
                 case .outdated(let isChangingFast):
@@ -115,5 +137,23 @@ struct BatchRead {
         }
         self.deadline = hasWaitedInVain ? self.cache.now.after(self.options.hardTimeout) : deadline
         return again
+    }
+
+    /// Takes the step of one key; returns `nil` if the key has failed and the read goes on.
+    private mutating func finish(_ step: KeyRead.Step, of read: KeyRead, by deadline: Int64, soft: Int64?) async throws
+        -> KeyRead.Ending?
+    {
+        let isFirst = self.deadline == nil
+        do {
+            var ending = try await read.finish(step, by: deadline, isFirst: isFirst, soft: soft)
+            while self.takesOneKey, case .blocked(let blockage) = ending {
+                let steps = await KeyRead.loadAsHolder([(read, blockage)], options: self.options)
+                ending = try await read.finish(steps[0], by: deadline, isFirst: isFirst, soft: soft)
+            }
+            return ending
+        } catch {
+            try self.fail(read.key, with: error)
+            return nil
+        }
     }
 }

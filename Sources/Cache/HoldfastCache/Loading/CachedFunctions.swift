@@ -11,7 +11,7 @@ extension Cache {
 
     /// Returns the value of a key for a function, after ``hit(_:of:)`` has found none.
     ///
-    /// - Throws: ``FunctionFingerprint/Conflict``, or as ``value(for:options:loader:)-(_,_,Cache<Key,Value>.Loader)``.
+    /// - Throws: ``FunctionFingerprint/Conflict``, or as ``value(for:options:loader:)``.
     package func value(for key: Key, of function: FunctionFingerprint, loader: @escaping Loader) async throws -> Value {
         var read = self.read(key, hash: Self.hash(key), options: self.options) { context in
             context.entityTag = function.entityTag

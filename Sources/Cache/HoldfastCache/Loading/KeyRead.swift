@@ -51,6 +51,8 @@ struct KeyRead: Sendable {
     let loader: LoadOperation.Loader
     /// Whether this read is a prefetch.
     var isPrefetch = false
+    /// Whether a load that this read begins takes turns with the other loads of its call.
+    var isQueued = false
     /// The function with `@Cached` that reads; it must not get the result of another function.
     var function: FunctionFingerprint?
     /// What the read demands of a load; ``ConsistentRead`` has the steps before those of a strict read.
@@ -74,7 +76,8 @@ struct KeyRead: Sendable {
             requirement: self.cache.requirement(self.requirement.level),
             tags: self.cache.generations.tags(self.options.tags),
             entityTag: self.function?.entityTag,
-            isPrefetch: self.isPrefetch
+            isPrefetch: self.isPrefetch,
+            isQueued: self.isQueued
         )
     }
 
@@ -354,7 +357,7 @@ struct KeyRead: Sendable {
     ///   - isFirst: Whether this is the caller's first load, for whose own timeout it waits.
     ///   - soft: The time from which a stale value is enough; `nil` for ``CacheOptions/softTimeout`` from now on.
     /// - Returns: The content, or how the caller goes on.
-    /// - Throws: As ``Cache/value(for:options:loader:)-(_,_,Cache<Key,Value>.Loader)``.
+    /// - Throws: As ``Cache/value(for:options:loader:)``.
     func finish(_ step: Step, by deadline: Int64, isFirst: Bool, soft: Int64? = nil) async throws -> Ending {
         switch step {
         case .serve(let content): return .content(content)
@@ -423,6 +426,7 @@ struct KeyRead: Sendable {
             )
         }
         defer { if let outer { LoadGraph.shared.end(outer, for: load.id) } }
+        if load.isQueued, !self.takesStaleValueAtOnce(of: load, by: fallback) { load.noteAwaited() }
         var alarms: [CacheTimers.ID] = []
         // Only a shared tier can still provide a stale value.
         if stale != nil || cache.tierClient != nil && fallback.takesOffer,
@@ -440,6 +444,12 @@ struct KeyRead: Sendable {
         span?.end()
         for alarm in alarms { service.timers.cancel(alarm) }
         return end
+    }
+
+    /// Whether the soft timeout of the call has passed, and the key has a stale value.
+    private func takesStaleValueAtOnce(of load: InFlightLoad, by fallback: Fallback) -> Bool {
+        guard let soft = fallback.soft, soft <= self.cache.now else { return false }
+        return fallback.stale != nil || fallback.takesOffer && self.cache.staleValue(offeredBy: load) != nil
     }
 
     /// The result for the caller when its wait has ended.

@@ -13,6 +13,8 @@ struct LoadCompletion {
     let result: LoadResult
     /// When the load ended.
     let now: Int64
+    /// How long it has taken.
+    let loadTime: Int64
 
     /// The shortest time before another process is asked again whether it has finished a load.
     private static var shortestPause: Duration { .milliseconds(100) }
@@ -57,7 +59,7 @@ struct LoadCompletion {
             wasAbandoned = self.store(content)
         }
         if self.result.source == .memory { self.cache.countStale(.tierOutage, of: self.key) }
-        let duration = Duration.nanoseconds(self.now - self.load.startedAt)
+        let duration = Duration.nanoseconds(self.loadTime)
         let isLoaded = self.result.source == .loader
         let callers = self.load.callers
         self.cache.counts.withLock { counts in
@@ -123,7 +125,7 @@ struct LoadCompletion {
                     LifetimeRule(settings.options),
                     isNegative: isNegative,
                     now: now,
-                    loadTime: now - load.startedAt
+                    loadTime: self.loadTime
                 )
             let attributes = EntryTable.Attributes(
                 weight: weight,
@@ -138,7 +140,7 @@ struct LoadCompletion {
             )
             entry.edit = .store(content, attributes)
             if self.result.source != .writeQueue {
-                table.loadHistory.note(hash, leader: self.result.leader, at: now, duration: now - load.startedAt)
+                table.loadHistory.note(hash, leader: self.result.leader, at: now, duration: self.loadTime)
             }
             return wasAbandoned
         }
@@ -176,7 +178,7 @@ struct LoadCompletion {
         if hasFailed { self.cache.groups?.count(self.key) { $0.loadFailures &+= 1 } }
         self.load.complete(.failure(error))
         guard hasFailed else { return }
-        let duration = Duration.nanoseconds(self.now - self.load.startedAt)
+        let duration = Duration.nanoseconds(self.loadTime)
         self.cache.service.observe(.loadFailed(cache: self.cache.name, duration: duration, error: error))
     }
 

@@ -14,6 +14,9 @@ import Synchronization
 /// 4. Call the loader.
 /// 5. Write the values to the tier and to memory, resume the callers, and release the claims.
 ///
+/// With a loader of one key, all keys share steps 1 and 2. Each missing key then goes on in an operation of its own, when
+/// the ``LoadQueue`` gives it its turn.
+///
 /// At the level `confirmed` only a fresh entry of the tier ends a load before step 4, and at the level `source` none.
 ///
 /// A tier or lock service that does not respond costs the operation one timeout in all; it then continues without them.
@@ -64,7 +67,9 @@ final class LoadOperation: Sendable {
     private let options: CacheOptions
     private let loader: Loader
     /// How long all keys together wait for services that do not respond.
-    private let budget = TimeoutBudget()
+    private let budget: TimeoutBudget
+    /// How long the key has waited for its turn, which says nothing about the time that a load takes.
+    private let queueTime: Int64
     /// `nil` if each process loads for itself.
     private let loadGuard: LoadGuard?
     private let loaders: LoaderLimit.Share
@@ -89,12 +94,32 @@ final class LoadOperation: Sendable {
     init(for cache: any ErasedCache, requests: [LoadRequest], options: CacheOptions, loader: @escaping Loader) {
         (self.cache, self.requests, self.options) = (cache, requests, options)
         self.loader = loader
+        self.budget = TimeoutBudget()
+        self.queueTime = 0
         self.loadsParts = cache.tierClient != nil && RunningLoader.isOfSharedCache
         self.awaited = Atomic(requests.count)
         self.running = Atomic(requests.count)
         self.loaders = LoaderLimit.Share(of: cache.service.loaders)
         self.loadGuard = LoadGuard(for: cache, options: options, budget: self.budget)
     }
+
+    /// Creates the operation of one key of another operation, whose turn has come.
+    private init(for request: LoadRequest, of whole: LoadOperation) {
+        self.cache = whole.cache
+        self.requests = [request]
+        self.options = whole.options
+        self.loader = whole.loader
+        self.budget = whole.budget
+        self.queueTime = whole.cache.now - request.load.startedAt
+        self.loadsParts = whole.loadsParts
+        self.awaited = Atomic(1)
+        self.running = Atomic(1)
+        self.loaders = LoaderLimit.Share(of: whole.cache.service.loaders)
+        self.loadGuard = LoadGuard(for: whole.cache, options: whole.options, budget: whole.budget)
+    }
+
+    /// Whether the loader takes one key, and there are several.
+    private var takesTurns: Bool { self.requests.count > 1 && self.requests[0].load.isQueued }
 
     /// Starts the operation in a task of the service, which has admitted it.
     ///
@@ -136,14 +161,18 @@ final class LoadOperation: Sendable {
     }
 
     /// Runs the operation in the current task, and cancels that when all keys that are left have been abandoned.
-    private func perform() async {
+    ///
+    /// - Parameter items: The keys, if another operation has read the tier for them.
+    private func perform(continuing items: [Item]? = nil) async {
         for request in self.requests {
             request.load.whenComplete {
                 guard self.awaited.subtract(1, ordering: .sequentiallyConsistent).newValue == 0 else { return }
                 if self.running.load(ordering: .sequentiallyConsistent) > 0 { self.cancel() }
             }
         }
-        await self.work.run { await self.run() }
+        await self.work.run {
+            if let items { await self.claimAndLoad(items) } else { await self.run() }
+        }
         for request in self.requests { self.cache.countEnd(of: request.load, as: .neutral) }
     }
 
@@ -159,8 +188,9 @@ final class LoadOperation: Sendable {
 
     private func run() async {
         let requests = self.cache.writesBehind ? self.requests.filter { !self.endWithQueuedWrite($0) } : self.requests
-        guard let tierClient = self.cache.tierClient else { return await self.load(requests.map { Item(request: $0) }) }
-        await self.run(requests, with: tierClient)
+        if let tierClient = self.cache.tierClient { return await self.run(requests, with: tierClient) }
+        let items = requests.map { Item(request: $0) }
+        if self.takesTurns { await self.loadInTurns(items) } else { await self.load(items) }
     }
 
     @inline(never)
@@ -170,12 +200,32 @@ final class LoadOperation: Sendable {
         for item in requests.map({ Item(request: $0) }) {
             if item.name.utf8.count <= CacheLimits.maximumKey { named.append(item) } else { tooLong.append(item) }
         }
-        let missing = await self.read(named, from: tierClient, for: self.loadGuard?.readPurpose)
-        guard let loadGuard = self.loadGuard else { return await self.load(tooLong + missing) }
+        // Other processes must not wait for a key whose turn has not come, so such a read claims nothing.
+        let purpose = self.takesTurns ? nil : self.loadGuard?.readPurpose
+        let items = tooLong + (await self.read(named, from: tierClient, for: purpose))
+        if self.takesTurns { await self.loadInTurns(items) } else { await self.claimAndLoad(items) }
+    }
+
+    @inline(never)
+    private func loadInTurns(_ items: [Item]) async {
+        let items = items.filter { !$0.request.isBackground } + items.filter(\.request.isBackground)
+        let deadline = self.requests[0].load.startedAt.after(self.options.hardTimeout)
+        await LoadQueue(loads: items.map(\.request.load), deadline: deadline, clock: self.cache.clock).run { index in
+            await LoadOperation(for: items[index].request, of: self).perform(continuing: [items[index]])
+        }
+    }
+
+    /// Takes the steps after the first read of the tier.
+    @inline(never)
+    private func claimAndLoad(_ items: [Item]) async {
+        guard let loadGuard = self.loadGuard, let tierClient = self.cache.tierClient else {
+            return await self.load(items)
+        }
+        let missing = items.filter { $0.lookup != nil }
         let start = self.cache.now
         let keys = await self.claim(missing, by: loadGuard, in: tierClient)
         for _ in keys.elsewhere.count..<missing.count { tierClient.meter.record(.lockWait, since: start) }
-        let own = tooLong + keys.own
+        let own = items.filter { $0.lookup == nil } + keys.own
         if keys.elsewhere.isEmpty {
             await self.load(own)
         } else {
@@ -486,7 +536,7 @@ final class LoadOperation: Sendable {
             !settings.inherited.isEmpty && !self.cache.generations.admits(generation, tags: settings.options.tags)
         return items.indices.map { index in
             let content = contents.flatMap { contents in Result { try self.cache.validated(contents[index]) } }
-            var result = LoadResult(content, settings: settings)
+            var result = LoadResult(content, settings: settings.of(items[index].request.key))
             result.isOutdated = isOutdated
             result.hasOutdatedParts = isOutdated
             result.generation = generation
@@ -571,7 +621,9 @@ final class LoadOperation: Sendable {
         self.cache.service.timers.cancel(request.alarm)
         self.running.subtract(1, ordering: .sequentiallyConsistent)
         self.loadGuard?.abandon(request.key.name)
-        LoadCompletion(cache: self.cache, load: request.load, result: result, now: self.cache.now).run()
+        let now = self.cache.now
+        let loadTime = now - request.load.startedAt - self.queueTime
+        LoadCompletion(cache: self.cache, load: request.load, result: result, now: now, loadTime: loadTime).run()
     }
 
     // MARK: - Results without a load
@@ -757,7 +809,7 @@ final class LoadOperation: Sendable {
         let now = self.cache.now
         // The tier may have removed the tombstones of earlier removals by then.
         guard now <= load.startedAt.after(self.options.hardTimeout) else { return nil }
-        let loadTime = now - load.startedAt
+        let loadTime = now - load.startedAt - self.queueTime
         let lifetime = Lifetime(options, isNegative: isNegative, now: now, loadTime: loadTime)
         let metadata = EntryMetadata(
             lifetime,

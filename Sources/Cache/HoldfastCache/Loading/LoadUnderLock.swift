@@ -63,6 +63,7 @@ extension KeyRead {
     private func joinOrBeginAsHolder(after blockage: Blockage, as id: LoadID) -> Step {
         var origin = self.origin
         origin.isOfHolder = true
+        origin.isQueued = false
         let generation = self.cache.generations.current
         let own = InFlightLoad(id: id, generation: generation, startedAt: self.cache.now, origin: origin)
         let required = self.requiredTags

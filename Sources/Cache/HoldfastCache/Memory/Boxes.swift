@@ -18,8 +18,20 @@ final class BoxedKey: Hashable, Sendable {
         (self.hash, self.name) = (hash, name)
     }
 
+    /// The hash of a key in memory.
+    ///
+    /// Its seed differs in each process, so nobody outside can choose keys that collide.
+    @inlinable
+    static func hash(of key: some Hashable) -> UInt64 { UInt64(bitPattern: Int64(key.hashValue)) }
+
     /// Creates a key that no memory has.
     convenience init(named name: String) { self.init(name, hash: 0, name: name) }
+
+    /// Whether the key has a type.
+    func isOf(_ type: Any.Type) -> Bool {
+        func staticType<Stored>(of key: Stored) -> Any.Type { Stored.self }
+        return staticType(of: self.key) == type
+    }
 
     /// Returns the key, which must have this type.
     @usableFromInline

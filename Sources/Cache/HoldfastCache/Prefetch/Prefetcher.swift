@@ -7,7 +7,8 @@ import Synchronization
 ///
 /// ```swift
 /// let products = try caches.cache("products", of: Product.self, keyedBy: Int.self)
-/// let prefetcher = Prefetcher(products) { ids, _ in try await database.products(ids) }
+///     .withBatchLoader { ids in try await database.products(ids) }
+/// let prefetcher = Prefetcher(products)
 /// let product = try await prefetcher.value(for: 42)
 /// ```
 ///
@@ -16,8 +17,7 @@ import Synchronization
 /// only tries from time to time whether that has changed. Prefetching makes reads faster and costs the source some more
 /// loads; `holdfast bench hit-ratio --prefetch` shows both for a recorded trace.
 ///
-/// A prefetch does not store negative entries. Unless the cache is a ``LoadingCache``, the tags that the loader of a key
-/// will set are unknown, so the invalidation of any tag makes a value that was loaded ahead invalid.
+/// A prefetch does not store that a key has no value.
 ///
 /// All reads must go through the prefetcher. It can be used as long as the service of the cache runs.
 public final class Prefetcher<Key: Hashable & Sendable, Value: Sendable>: Sendable {
@@ -35,31 +35,24 @@ public final class Prefetcher<Key: Hashable & Sendable, Value: Sendable>: Sendab
     }
 
     private let cache: Cache<Key, Value>
-    private let readOne: @Sendable (Key, CacheOptions?) async throws -> Value
-    private let readSeveral: @Sendable ([Key], CacheOptions?) async throws -> [Key: Value]
+    private let loader: KeyLoader<Key, Value>
     private let limit: Int
     private let predictor: Mutex<AccessPredictor<Key>>
     private let loads = Atomic(0)
 
-    /// Creates a prefetcher of a cache in memory.
+    /// Creates a prefetcher of a local cache, with a loader whose entries the invalidation of any tag makes invalid.
     ///
     /// - Parameters:
     ///   - cache: The cache.
     ///   - options: The settings.
     ///   - loader: Loads the values of keys. Keys that are missing in the result have no value.
+    @_documentation(visibility: internal)
     public convenience init(
         _ cache: Cache<Key, Value>,
         options: Options = Options(),
         loader: @escaping Cache<Key, Value>.BatchLoader
     ) {
-        self.init(cache, options: options) { key, options in
-            try await cache.value(for: key, options: options) { context in
-                guard let value = try await loader([key], context)[key] else { throw NotFound() }
-                return value
-            }
-        } readSeveral: { keys, options in
-            try await cache.values(for: keys, options: options, loader: loader)
-        }
+        self.init(cache, options: options, using: KeyLoader(batch: loader))
     }
 
     /// Creates a prefetcher of a cache that has a loader.
@@ -68,22 +61,12 @@ public final class Prefetcher<Key: Hashable & Sendable, Value: Sendable>: Sendab
     ///   - cache: The cache.
     ///   - options: The settings.
     public convenience init(_ cache: LoadingCache<Key, Value>, options: Options = Options()) {
-        self.init(cache.memory, options: options) { key, options in
-            try await cache.value(for: key, options: options)
-        } readSeveral: { keys, options in
-            try await cache.values(for: keys, options: options)
-        }
+        self.init(cache.memory, options: options, using: cache.loader)
     }
 
-    private init(
-        _ cache: Cache<Key, Value>,
-        options: Options,
-        readOne: @escaping @Sendable (Key, CacheOptions?) async throws -> Value,
-        readSeveral: @escaping @Sendable ([Key], CacheOptions?) async throws -> [Key: Value]
-    ) {
+    private init(_ cache: Cache<Key, Value>, options: Options, using loader: KeyLoader<Key, Value>) {
         self.cache = cache
-        self.readOne = readOne
-        self.readSeveral = readSeveral
+        self.loader = loader
         self.limit = max(1, options.concurrentLoads)
         self.predictor = Mutex(
             AccessPredictor(capacity: max(1, options.learnedKeys), following: options.following)
@@ -99,11 +82,12 @@ public final class Prefetcher<Key: Hashable & Sendable, Value: Sendable>: Sendab
     ///   - key: The key.
     ///   - options: Options of the entry and of those that are loaded ahead; `nil` for the cache's options.
     /// - Returns: The value.
-    /// - Throws: As ``Cache/value(for:options:loader:)-(_,_,Cache<Key,Value>.Loader)``.
+    /// - Throws: As ``Cache/value(for:options:loader:)``.
     public func value(for key: Key, options: CacheOptions? = nil) async throws -> Value {
+        try options?.validate()
         let likely = self.predictor.withLock { $0.read(key) }.filter { !self.cache.contains($0) }
         if !likely.isEmpty { self.loadAhead(likely, options: options) }
-        return try await self.readOne(key, options)
+        return try await self.cache.value(for: key, options: options, using: self.loader)
     }
 
     private func loadAhead(_ keys: [Key], options: CacheOptions?) {
@@ -114,22 +98,23 @@ public final class Prefetcher<Key: Hashable & Sendable, Value: Sendable>: Sendab
         self.cache.service.tasks.add {
             defer { self.loads.subtract(1, ordering: .relaxed) }
             // No caller waits for the error; a caller that needs the key loads it again.
-            let found = try? await AccessContext.$isPrefetch.withValue(true) {
-                try await self.readSeveral(keys, options)
+            let options = options ?? self.cache.options
+            let results = try? await self.cache.loadAhead(Set(keys), options: options, loader: self.loader)
+            self.predictor.withLock { predictor in
+                for case (let key, .success(true)) in results ?? [:] { predictor.loadedAhead(key) }
             }
-            guard let found else { return }
-            self.predictor.withLock { predictor in for key in found.keys { predictor.loadedAhead(key) } }
         }
     }
 }
 
 extension Prefetcher where Key: CacheKey {
-    /// Creates a prefetcher of a shared cache.
+    /// Creates a prefetcher of a shared cache, with a loader whose entries the invalidation of any tag makes invalid.
     ///
     /// - Parameters:
     ///   - cache: The cache.
     ///   - options: The settings.
     ///   - loader: Loads the values of keys. Keys that are missing in the result have no value.
+    @_documentation(visibility: internal)
     public convenience init(
         _ cache: SharedCache<Key, Value>,
         options: Options = Options(),

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Holdfast
 import HoldfastCore
 import Synchronization
 
@@ -17,7 +16,7 @@ struct FeedBacklog: Sendable {
     }
 }
 
-/// The backlogs of the feeds that one shared cache follows.
+/// The feeds that one cache follows: which of them have not begun, and in a shared cache their backlogs.
 final class FeedBacklogs: Sendable {
     /// What a read of the tier has to leave out.
     struct Snapshot: Sendable {
@@ -34,67 +33,39 @@ final class FeedBacklogs: Sendable {
         }
     }
 
-    private struct State {
-        var snapshot = Snapshot()
-        /// The feeds that will soon know what was changed before the start, and the reads that wait for them.
-        var awaited: Set<String> = []
-        var waiters: [Wakeup] = []
-    }
-
-    private let patience: Duration
+    /// The feeds that have not begun, for which warming waits because each will invalidate the entries from before.
+    let starting = AwaitedFeeds()
+    /// Those of them that will soon know what was changed before the start, for which reads of the tier wait briefly.
+    let expected = AwaitedFeeds()
     private let clock: CacheClock
-    private let state = Mutex(State())
+    private let state = Mutex(Snapshot())
 
-    init(patience: Duration, clock: CacheClock) {
-        self.patience = patience
-        self.clock = clock
-    }
+    init(clock: CacheClock) { self.clock = clock }
 
     var snapshot: Snapshot {
-        var snapshot = self.state.withLock { $0.snapshot }
+        var snapshot = self.state.withLock { $0 }
         if !snapshot.backlogs.isEmpty { snapshot.time = self.clock.now }
         return snapshot
     }
 
     /// The backlog of a feed; setting it ends the wait for that feed.
     subscript(feed: String) -> FeedBacklog? {
-        get { self.state.withLock { $0.snapshot.backlogs[feed] } }
+        get { self.state.withLock { $0.backlogs[feed] } }
         set {
-            self.state.withLock { $0.snapshot.backlogs[feed] = newValue }
+            self.state.withLock { $0.backlogs[feed] = newValue }
             self.stopWaiting(for: feed)
         }
     }
 
     /// Lets reads wait for the next backlog of a feed, and hides for good the entries with tags that it never reports.
     func expect(_ feed: String, orphans: Set<String>) {
-        self.state.withLock { state in
-            state.awaited.insert(feed)
-            state.snapshot.orphans.formUnion(orphans)
-        }
+        self.state.withLock { $0.orphans.formUnion(orphans) }
+        self.expected.add(feed)
     }
 
-    /// Lets reads go on without one feed, or without any.
-    func stopWaiting(for feed: String?) {
-        let waiters = self.state.withLock { state in
-            state.awaited = feed.map { state.awaited.subtracting([$0]) } ?? []
-            return state.awaited.isEmpty ? exchange(&state.waiters, with: []) : []
-        }
-        for waiter in waiters {
-            waiter.wake(.signal)
-        }
-    }
-
-    /// Waits briefly for the expected feeds, so that a start does not load all that the tier has.
-    func awaitExpected() async {
-        let waiter = self.state.withLock { state -> Wakeup? in
-            guard !state.awaited.isEmpty else { return nil }
-            state.waiters.append(Wakeup())
-            return state.waiters.last
-        }
-        guard let waiter else { return }
-        let clock = self.clock.sleeper
-        if await waiter.wait(until: clock.now + self.patience, on: clock) == .timer {
-            self.stopWaiting(for: nil)
-        }
+    /// Lets reads and warming go on without a feed.
+    func stopWaiting(for feed: String) {
+        self.starting.remove(feed)
+        self.expected.remove(feed)
     }
 }

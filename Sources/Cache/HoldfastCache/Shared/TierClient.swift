@@ -74,7 +74,7 @@ final class TierClient: Sendable {
         )
         self.codec = BoxedCodec(codec, validation: configuration.validation)
         self.packing = ValuePacking(configuration)
-        self.feeds = FeedBacklogs(patience: tier.timeout, clock: service.clock)
+        self.feeds = FeedBacklogs(clock: service.clock)
         (self.maximumValue, self.loadLease) = (configuration.maximumSharedValue, configuration.loadLease)
         self.keyNamed = { name in Key(cacheKey: name).map { BoxedKey($0, hash: Cache<Key, Value>.hash($0), name: name) }
         }
@@ -153,7 +153,8 @@ final class TierClient: Sendable {
         by budget: TimeoutBudget? = nil,
         mayUseReplica: Bool = false
     ) async -> [Lookup] {
-        await self.feeds.awaitExpected()
+        // Otherwise a start would load all that the tier has.
+        await self.feeds.expected.wait(atMost: self.tier.timeout, on: self.clock.sleeper)
         var lookups: [Lookup] = []
         for batch in names.batches {
             do {

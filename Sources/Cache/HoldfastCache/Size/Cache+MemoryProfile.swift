@@ -47,7 +47,7 @@ extension Cache {
     }
 }
 
-extension SharedCache {
+extension AsyncCache {
     /// Measures what fills the memory of this process, as ``Cache/memoryProfile(largest:)`` does.
     ///
     /// - Parameter largest: The number of entries to name, up to 100.

@@ -115,11 +115,3 @@ struct HotKeySample<Key: Hashable & Sendable>: Sendable {
         return !self.isCounting
     }
 }
-
-/// Why a task reads a cache.
-enum AccessContext {
-    /// Whether it prefetches keys.
-    ///
-    /// Such reads are not observed, because a prediction would otherwise confirm itself.
-    @TaskLocal static var isPrefetch = false
-}

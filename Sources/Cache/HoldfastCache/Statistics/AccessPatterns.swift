@@ -62,7 +62,7 @@ extension Cache {
     }
 }
 
-extension SharedCache {
+extension AsyncCache {
     /// Observes for some time which keys this process reads; see ``Cache/observeAccess(for:)``.
     ///
     /// - Parameter duration: How long to observe.

@@ -2,8 +2,64 @@
 
 import HoldfastCore
 
-/// The usage of keys by all processes, which the tier keeps for some days, and the keys that are warmed from it.
-extension SharedCache {
+extension AsyncCache where Key: CacheKey {
+    /// Counts which keys this process reads, and adds the counts to the tier every five minutes, until the task is
+    /// cancelled.
+    ///
+    /// ``WarmingSource/mostUsed(_:)`` and ``LoadingCache/warmByTimeOfDay(limit:keysPerSecond:onProgress:)``
+    /// use the counts. The tier keeps the 1,000 most used keys of each quarter of an hour for three days, unencrypted like all keys.
+    /// Counts that it does not accept are dropped, and counted in ``CacheStatistics/tierFailures``.
+    ///
+    /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument`` if the cache is local, or its usage is being
+    ///   recorded already.
+    public func recordUsage() async throws {
+        try await self.usageHistory().recordUsage()
+    }
+
+    /// Loads keys shortly before the time of day at which they are usually read, with a loader that reads do not use.
+    @_documentation(visibility: internal)
+    public func warmByTimeOfDay(
+        limit: Int = 1000,
+        keysPerSecond: Int? = nil,
+        onProgress: (WarmingProgress) -> Void = { _ in },
+        loader: @escaping @Sendable ([Key]) async throws -> [Key: Value]
+    ) async throws {
+        let loader = KeyLoader<Key, Value> { keys, _ in try await loader(keys) }
+        try await self.usageHistory()
+            .warmByTimeOfDay(limit: limit, keysPerSecond: keysPerSecond, onProgress: onProgress, loader: loader)
+    }
+
+    fileprivate func usageHistory() throws(CacheError) -> SharedEntries<Key, Value> {
+        try SharedEntries(of: self.memory, for: "that could keep the usage of its keys")
+    }
+}
+
+extension LoadingCache where Key: CacheKey {
+    /// Loads keys shortly before the time of day at which they are usually read, until the task is cancelled.
+    ///
+    /// A minute before each quarter of an hour, it warms the keys that ``AsyncCache/recordUsage()`` counted in that quarter on at
+    /// least two of the last three days. Keys without a daily pattern therefore cost no loads.
+    ///
+    /// The prediction treats all days alike. It can take two days to adapt after a weekend or a change to summer time.
+    ///
+    /// - Parameters:
+    ///   - limit: The largest number of keys for each quarter of an hour; the most used ones come first.
+    ///   - keysPerSecond: The highest rate, to spare the source; `nil` for no limit.
+    ///   - onProgress: Called after each 100 keys.
+    /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument`` if the cache is local or a number is below 1.
+    ///   When the tier or the source fails, the rest of that quarter is left out, and the statistics count the failure.
+    public func warmByTimeOfDay(
+        limit: Int = 1000,
+        keysPerSecond: Int? = nil,
+        onProgress: (WarmingProgress) -> Void = { _ in }
+    ) async throws {
+        try await self.usageHistory()
+            .warmByTimeOfDay(limit: limit, keysPerSecond: keysPerSecond, onProgress: onProgress, loader: self.loader)
+    }
+}
+
+// The usage of keys by all processes, which the tier keeps for some days, and the keys that are warmed from it.
+extension SharedEntries where Key: CacheKey {
     /// How often a process adds its counts to the tier; a divisor of the period.
     private static var savingInterval: Duration { .seconds(5 * 60) }
     /// How long before a period its keys are loaded.
@@ -11,17 +67,9 @@ extension SharedCache {
     /// The number of records that are read at once.
     private static var recordsPerCall: Int { 16 }
 
-    /// Counts which keys this process reads, and adds the counts to the tier every five minutes, until the task is
-    /// cancelled.
-    ///
-    /// ``WarmingSource/mostUsed(_:)`` and ``warmByTimeOfDay(limit:keysPerSecond:onProgress:loader:)`` use the counts.
-    /// The tier keeps the 1,000 most used keys of each quarter of an hour for three days, unencrypted like all keys.
-    /// Counts that it does not accept are dropped, and counted in ``CacheStatistics/tierFailures``.
-    ///
-    /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument`` if the usage is being recorded already.
-    public func recordUsage() async throws {
+    fileprivate func recordUsage() async throws {
         guard self.memory.access.beginUsage(capacity: 2 * KeyUsage.maximumKeys) else {
-            throw CacheError(.invalidArgument, "the usage of cache '\(self.name)' is being recorded already")
+            throw CacheError(.invalidArgument, "the usage of cache '\(self.memory.name)' is being recorded already")
         }
         defer { self.memory.access.endUsage() }
         while let end = await self.sleep(untilMultipleOf: Self.savingInterval) {
@@ -36,25 +84,11 @@ extension SharedCache {
         }
     }
 
-    /// Loads keys shortly before the time of day at which they are usually read, until the task is cancelled.
-    ///
-    /// A minute before each quarter of an hour, it warms the keys that ``recordUsage()`` counted in that quarter on at
-    /// least two of the last three days. Keys without a daily pattern therefore cost no loads.
-    ///
-    /// The prediction treats all days alike. It can take two days to adapt after a weekend or a change to summer time.
-    ///
-    /// - Parameters:
-    ///   - limit: The largest number of keys for each quarter of an hour; the most used ones come first.
-    ///   - keysPerSecond: The highest rate, to spare the source; `nil` for no limit.
-    ///   - onProgress: Called after each 100 keys.
-    ///   - loader: Loads the missing values. Keys that are missing in the result have no value.
-    /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument`` if a number is below 1. A quarter whose
-    ///   keys the tier does not return is left out, and counted in ``CacheStatistics/tierFailures``.
-    public func warmByTimeOfDay(
-        limit: Int = 1000,
-        keysPerSecond: Int? = nil,
-        onProgress: (WarmingProgress) -> Void = { _ in },
-        loader: @escaping @Sendable ([Key]) async throws -> [Key: Value]
+    fileprivate func warmByTimeOfDay(
+        limit: Int,
+        keysPerSecond: Int?,
+        onProgress: (WarmingProgress) -> Void,
+        loader: KeyLoader<Key, Value>
     ) async throws {
         guard limit > 0, keysPerSecond ?? 1 > 0 else {
             throw CacheError(.invalidArgument, "limit and keysPerSecond must be 1 or more")
@@ -64,7 +98,9 @@ extension SharedCache {
             do {
                 let names = KeyUsage.recurring(in: try await self.records(of: earlier).map { KeyUsage($0.payload) })
                 let keys = names.compactMap(Key.init(cacheKey:)).prefix(limit)
-                try await self.warm(.keys(keys), keysPerSecond: keysPerSecond, onProgress: onProgress, loader: loader)
+                // The failures of the source are counted as those of its loads.
+                _ = try? await WarmOperation(for: self.memory, keysPerSecond: keysPerSecond, loader: loader)
+                    .run(.keys(keys), onProgress: onProgress)
             } catch {
                 if !Task.isCancelled { self.memory.noteTierFailure(error) }
             }

@@ -4,39 +4,35 @@ import HoldfastCore
 
 /// One call of `warm`: reads keys in batches, at a limited rate.
 struct WarmOperation<Key: CacheKey, Value: Sendable> {
-    /// How missing values are loaded.
-    enum Loader {
-        /// All keys of a batch at once. Their tags are unknown.
-        case batch(@Sendable ([Key]) async throws -> [Key: Value])
-        /// One key at a time, as a read does.
-        case each(@Sendable (Key, LoadContext<Value>) async throws -> Value, CacheOptions?)
-    }
-
-    /// The number of keys that are loaded together, and after which progress is reported.
+    /// The number of keys that are read together, and after which progress is reported.
     private static var batchLength: Int { 100 }
-    /// The number of loaders of single keys that run at the same time.
-    private static var concurrentLoads: Int { 8 }
 
     private let cache: Cache<Key, Value>
-    private let loader: Loader
+    private let loader: KeyLoader<Key, Value>
+    private let options: CacheOptions
     private let keysPerSecond: Int?
-    private(set) var progress = WarmingProgress()
+    private var progress = WarmingProgress()
 
-    init(for cache: Cache<Key, Value>, keysPerSecond: Int?, loader: Loader) throws(CacheError) {
+    init(for cache: Cache<Key, Value>, options: CacheOptions? = nil, keysPerSecond: Int?, loader: KeyLoader<Key, Value>)
+        throws(CacheError)
+    {
         guard keysPerSecond ?? 1 > 0 else {
             throw CacheError(.invalidArgument, "keysPerSecond is \(keysPerSecond ?? 0); it must be 1 or more")
         }
-        if case .each(_, let options) = loader { try options?.validate() }
+        try options?.validate()
         self.cache = cache
         self.loader = loader
+        self.options = options ?? cache.options
         self.keysPerSecond = keysPerSecond
     }
 
-    /// Warms the keys of a source that needs no tier.
-    mutating func run(_ source: WarmingSource<Key>, onProgress: (WarmingProgress) -> Void) async throws {
+    /// Warms the keys of a source, and returns the numbers at the end.
+    consuming func run(_ source: WarmingSource<Key>, onProgress: (WarmingProgress) -> Void) async throws
+        -> WarmingProgress
+    {
         switch source.kind {
         case .keys(let keys):
-            try await self.run(count: keys.count, key: { keys[$0] }, onProgress: onProgress)
+            try await self.run(keys, onProgress: onProgress)
         case .range(let count, let limit, let key):
             try Self.check(count, against: limit)
             try await self.run(count: count, key: key, onProgress: onProgress)
@@ -45,17 +41,19 @@ struct WarmOperation<Key: CacheKey, Value: Sendable> {
             try Self.check(pattern.count, against: limit)
             try await Self.checkKeys(of: pattern)
             try await self.run(count: pattern.count, key: { Key(cacheKey: pattern[$0]) }, onProgress: onProgress)
-        case .prefix, .lastRun, .mostUsed:
-            throw CacheError(
-                .invalidArgument,
-                "cache '\(self.cache.name)' has no tier that could name keys; warm it by .keys, .range or .pattern"
-            )
+        case .lastRun:
+            try await self.run(self.tierThatNamesKeys().savedKeys(), onProgress: onProgress)
+        case .mostUsed(let limit):
+            try await self.run(self.tierThatNamesKeys().mostUsedKeys(limit: limit), onProgress: onProgress)
+        case .prefix(let prefix):
+            try await self.run(prefix: prefix, in: self.tierThatNamesKeys().tierClient, onProgress: onProgress)
         }
+        self.progress.total = self.progress.keys
+        return self.progress
     }
 
-    /// Warms some of an unknown number of keys.
-    mutating func run(page keys: [Key], onProgress: (WarmingProgress) -> Void) async throws {
-        for batch in keys.chunked(by: Self.batchLength) { try await self.warm(batch, onProgress: onProgress) }
+    private func tierThatNamesKeys() throws(CacheError) -> SharedEntries<Key, Value> {
+        try SharedEntries(of: self.cache, for: "that could name keys; warm it by .keys, .range or .pattern")
     }
 
     private static func check(_ count: Int, against limit: Int) throws(CacheError) {
@@ -78,90 +76,77 @@ struct WarmOperation<Key: CacheKey, Value: Sendable> {
         }
     }
 
+    private mutating func run(_ keys: [Key], onProgress: (WarmingProgress) -> Void) async throws {
+        try await self.run(count: keys.count, key: { keys[$0] }, onProgress: onProgress)
+    }
+
     private mutating func run(count: Int, key: (Int) -> Key?, onProgress: (WarmingProgress) -> Void) async throws {
         self.progress.total = count
-        // A broadcast cache is emptied when its bus connects.
-        let service = self.cache.service
-        if self.cache.peers != nil { await service.bus?.awaitListening(for: service.configuration.startupTimeout) }
         for start in stride(from: 0, to: count, by: Self.batchLength) {
             let batch = (start..<start + min(Self.batchLength, count - start)).compactMap(key)
             try await self.warm(batch, onProgress: onProgress)
         }
     }
 
+    private mutating func run(prefix: String, in tierClient: TierClient, onProgress: (WarmingProgress) -> Void)
+        async throws
+    {
+        var cursor: String?
+        repeat {
+            let page = try await tierClient.tier.ask(.read) { [cursor] in
+                try await $0.keys(in: tierClient.namespace, prefix: prefix, after: cursor)
+            }
+            for batch in page.keys.compactMap(Key.init(cacheKey:)).chunked(by: Self.batchLength) {
+                try await self.warm(batch, onProgress: onProgress)
+            }
+            cursor = page.next
+        } while cursor != nil
+    }
+
     private mutating func warm(_ keys: [Key], onProgress: (WarmingProgress) -> Void) async throws {
+        if self.progress.keys == 0 { await self.awaitFirstInvalidations() }
         try Task.checkCancellation()
         let clock = self.cache.service.clock.sleeper
         let start = clock.now
-        let result =
-            switch self.loader {
-            case .batch(let loader): try await self.readTogether(keys, loader: loader)
-            case .each(let loader, let options): try await self.readEach(keys, options: options, loader: loader)
-            }
+        let results = try await self.load(Set(keys))
+        let errors = results.values.compactMap(\.failure)
         self.progress.keys += keys.count
-        self.progress.values += result.values
-        self.progress.failures += result.failures
+        self.progress.values += results.values.count { (try? $0.get()) == true }
+        self.progress.failures += errors.count
         onProgress(self.progress)
+        // The few keys that are left at the end, or a single key, may be bad rows.
+        let isTelling = keys.count == Self.batchLength || self.progress.failures == self.progress.keys
+        if isTelling, errors.count == results.count, errors.count > 1 { throw errors[0] }
         guard let keysPerSecond else { return }
         try await clock.sleep(until: start.advanced(by: .seconds(keys.count) / keysPerSecond), tolerance: nil)
     }
 
-    private func readTogether(
-        _ keys: [Key],
-        loader: @escaping @Sendable ([Key]) async throws -> [Key: Value]
-    ) async throws -> WarmingProgress {
-        do {
-            let values = try await AccessContext.$isPrefetch.withValue(true) {
-                try await self.cache.values(for: keys, loader: loader)
-            }
-            return WarmingProgress(values: values.count)
-        } catch {
-            return try Self.failure(of: keys.count, by: error)
-        }
+    /// Waits for the bus of a broadcast cache and for change feeds, which invalidate what is older than their start.
+    private func awaitFirstInvalidations() async {
+        let service = self.cache.service
+        let timeout = service.configuration.startupTimeout
+        if self.cache.isBroadcast { await service.bus?.awaitListening(for: timeout) }
+        await self.cache.feeds.starting.wait(atMost: timeout, on: service.clock.sleeper)
     }
 
-    private func readEach(
-        _ keys: [Key],
-        options: CacheOptions?,
-        loader: @escaping @Sendable (Key, LoadContext<Value>) async throws -> Value
-    ) async throws -> WarmingProgress {
-        // A value that is there needs no warming, whatever the level of later reads.
-        let (cache, options) = (self.cache, (options ?? self.cache.options).with { $0.consistency = .memory })
-        return try await withThrowingTaskGroup(of: WarmingProgress.self) { group in
-            var results: [WarmingProgress] = []
-            for (index, key) in keys.enumerated() {
-                if index >= Self.concurrentLoads, let result = try await group.next() { results.append(result) }
-                group.addTask {
-                    try await WarmOperation.read(key, of: cache, options: options, loader: loader)
-                }
-            }
-            for try await result in group { results.append(result) }
-            return WarmingProgress(values: results.count { $0.values > 0 }, failures: results.count { $0.failures > 0 })
+    /// Loads a batch, and returns for each key whether it has a value.
+    ///
+    /// Keys that take turns share one timeout. While the source answers some, those that were cut off get a further call.
+    private func load(_ keys: Set<Key>) async throws -> [Key: Result<Bool, any Error>] {
+        var results: [Key: Result<Bool, any Error>] = [:]
+        var left = keys
+        while !left.isEmpty {
+            let found = try await self.cache.loadAhead(left, options: self.options, loader: self.loader)
+            results.merge(found) { $1 }
+            let cutOff = Set(found.filter { ($0.value.failure as? CacheError)?.code == .deadline }.keys)
+            let tookTurns = self.loader.takesOneKey && left.count > LoadQueue.width
+            guard tookTurns, cutOff.count < left.count else { break }
+            left = cutOff
         }
+        return results
     }
+}
 
-    /// Reads a key as a caller does, but without counting it among the keys that are used or storing its absence.
-    private static func read(
-        _ key: Key,
-        of cache: Cache<Key, Value>,
-        options: CacheOptions,
-        loader: @escaping @Sendable (Key, LoadContext<Value>) async throws -> Value
-    ) async throws -> WarmingProgress {
-        var read = cache.read(key, hash: Cache<Key, Value>.hash(key), options: options) { context in
-            RunningLoader.noteUsualLoader()
-            return try await loader(key, context)
-        }
-        read.isPrefetch = true
-        do {
-            return WarmingProgress(values: try await read.content().hasValue ? 1 : 0)
-        } catch {
-            return try Self.failure(of: 1, by: error)
-        }
-    }
-
-    /// Counts keys as failed, unless the caller was cancelled.
-    private static func failure(of count: Int, by error: any Error) throws -> WarmingProgress {
-        if error is CancellationError || Task.isCancelled { throw error }
-        return WarmingProgress(failures: count)
-    }
+extension Result {
+    fileprivate var failure: Failure? { if case .failure(let error) = self { error } else { nil } }
 }

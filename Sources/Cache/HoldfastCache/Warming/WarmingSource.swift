@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// The keys that a cache loads before they are asked for; see ``SharedCache/warm(_:keysPerSecond:onProgress:loader:)``.
+/// The keys that a cache loads before they are asked for; see ``LoadingCache/warm(_:keysPerSecond:onProgress:)``.
 ///
 /// A cache without a tier can use ``keys(_:)``, ``range(_:limit:)`` and ``pattern(_:limit:)``.
 public struct WarmingSource<Key: CacheKey>: Sendable {
@@ -44,17 +44,17 @@ public struct WarmingSource<Key: CacheKey>: Sendable {
     /// The keys of the entries in the tier whose text starts with a prefix; all entries for an empty one.
     public static func prefix(_ prefix: String) -> Self { Self(kind: .prefix(prefix)) }
 
-    /// The keys that ``SharedCache/saveKeys(limit:)`` saved last, in any process.
+    /// The keys that ``AsyncCache/saveKeys(limit:)`` saved last, in any process.
     public static var lastRun: Self { Self(kind: .lastRun) }
 
-    /// The keys that all processes read most often in the last 24 hours, as ``SharedCache/recordUsage()`` counted them.
+    /// The keys that all processes read most often in the last 24 hours, as ``AsyncCache/recordUsage()`` counted them.
     ///
     /// - Parameter limit: The largest number of keys.
     /// - Returns: The source.
     public static func mostUsed(_ limit: Int) -> Self { Self(kind: .mostUsed(limit)) }
 }
 
-/// How far a cache is with ``SharedCache/warm(_:keysPerSecond:onProgress:loader:)``.
+/// How far a cache is with ``LoadingCache/warm(_:keysPerSecond:onProgress:)``.
 public struct WarmingProgress: Sendable, Hashable {
     /// The keys that were read or loaded so far.
     public var keys = 0

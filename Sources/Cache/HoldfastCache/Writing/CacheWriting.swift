@@ -13,8 +13,6 @@ public struct CacheWriting<Key: Hashable & Sendable, Value: Sendable>: Sendable 
     let writer: any CacheWriter<Key, Value>
     private(set) var mode: Mode
     let firstVersion: UInt64
-    /// The ``CacheConfiguration/validation`` of the cache.
-    private(set) var validation: (@Sendable (Value) throws -> Void)?
 
     /// Write-through: writes to the source first and then to the cache, while the caller waits.
     ///
@@ -99,13 +97,6 @@ public struct CacheWriting<Key: Hashable & Sendable, Value: Sendable>: Sendable 
         access?.conversion = convert
         var writing = self
         writing.mode = .behind(options, access)
-        return writing
-    }
-
-    /// The same setting with the validation of a cache.
-    func validating(with validation: (@Sendable (Value) throws -> Void)?) -> CacheWriting {
-        var writing = self
-        writing.validation = validation
         return writing
     }
 

@@ -6,7 +6,7 @@ import HoldfastSupport
 import Synchronization
 
 /// The entry of a shared cache during a write-through: locks the key, begins its ``HoldOff``, and stores the change.
-final class SharedWriteThrough<Key: CacheKey, Value: Sendable>: Sendable {
+final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     private enum Lock {
         /// The cache takes no locks.
         case unused
@@ -33,20 +33,23 @@ final class SharedWriteThrough<Key: CacheKey, Value: Sendable>: Sendable {
     /// How often the entry is read and written conditionally before it is removed instead.
     private static var attempts: Int { 2 }
 
-    private let cache: SharedCache<Key, Value>
+    private let cache: SharedEntries<Key, Value>
     private let key: Key
+    /// The name of the key in the tier.
+    private let name: String
     private let options: CacheOptions
     private let change: TierChange
     private let watch: KeyWatch
     private let state = Mutex(State())
 
     /// Begins to watch a key; call ``end()`` afterwards.
-    init(_ key: Key, in cache: SharedCache<Key, Value>, options: CacheOptions) {
+    init(_ key: Key, in cache: SharedEntries<Key, Value>, options: CacheOptions) {
         self.cache = cache
         self.key = key
+        self.name = cache.name(of: key)
         self.options = options
         self.change = cache.beginChange()
-        self.watch = cache.tierClient.watches.begin(key.name)
+        self.watch = cache.tierClient.watches.begin(self.name)
     }
 
     private var tierClient: TierClient { self.cache.tierClient }
@@ -60,7 +63,7 @@ final class SharedWriteThrough<Key: CacheKey, Value: Sendable>: Sendable {
         let tierClient = self.tierClient
         var lease = try await self.cache.memory.service.beginningWrites.run {
             // The read takes no time beside the lock, and the hold-off is written on the condition that it is still true.
-            async let lookup = tierClient.lookUp(self.key.name)
+            async let lookup = tierClient.lookUp(self.name)
             let lease = try await self.lock { try await $0.tryAcquire($1, options: $2) }
             if !self.isLockBusy { try await self.beginHoldOff(after: lookup, under: lease) }
             return lease
@@ -68,7 +71,7 @@ final class SharedWriteThrough<Key: CacheKey, Value: Sendable>: Sendable {
         if self.isLockBusy {
             // The wait for another writer takes no slot from other keys.
             lease = try await self.lock { try await $0.wait(for: $1, options: $2) }
-            try await self.beginHoldOff(after: tierClient.lookUp(self.key.name), under: lease)
+            try await self.beginHoldOff(after: tierClient.lookUp(self.name), under: lease)
         }
         guard self.state.withLock({ $0.hasBegun }) else { return lease }
         // A message that is only queued would die with this process, and the others would keep the old value.
@@ -88,7 +91,7 @@ final class SharedWriteThrough<Key: CacheKey, Value: Sendable>: Sendable {
             try Task.checkCancellation()
             throw CacheError(
                 .lockUnavailable,
-                "the tier of \(self.cache.name) cannot be told of a write, so the source was not changed",
+                "the tier of \(self.cache.memory.name) cannot be told of a write, so the source was not changed",
                 underlying: error
             )
         } catch {
@@ -99,7 +102,7 @@ final class SharedWriteThrough<Key: CacheKey, Value: Sendable>: Sendable {
     /// Begins the hold-off anew, for a writer that is slow.
     func renewHoldOff() async throws {
         let change = self.cache.beginChange()
-        let lookup = await self.tierClient.lookUp(self.key.name)
+        let lookup = await self.tierClient.lookUp(self.name)
         let isChanged = self.hasSeenChange
         let written = try await self.writeHoldOff(after: lookup, by: change)
         self.state.withLock { state in
@@ -117,7 +120,7 @@ final class SharedWriteThrough<Key: CacheKey, Value: Sendable>: Sendable {
     func expire() async throws {
         var change = self.cache.beginChange()
         change.onFailure = .ignore
-        let lookup = await self.tierClient.lookUp(self.key.name)
+        let lookup = await self.tierClient.lookUp(self.name)
         do {
             _ = try await self.writeHoldOff(after: lookup, by: change, isExpiry: true)
         } catch {
@@ -148,7 +151,7 @@ final class SharedWriteThrough<Key: CacheKey, Value: Sendable>: Sendable {
         try await self.removeAfterCommit(keepingHoldOffOf: seen)
     }
 
-    func end() { self.tierClient.watches.end(self.watch, of: self.key.name) }
+    func end() { self.tierClient.watches.end(self.watch, of: self.name) }
 
     /// Whether a change of the key by another call is known; a load is none.
     private var hasSeenChange: Bool {
@@ -167,11 +170,11 @@ final class SharedWriteThrough<Key: CacheKey, Value: Sendable>: Sendable {
         for _ in 0..<Self.attempts {
             var change = self.cache.beginChange()
             change.onFailure = .ignore
-            guard var found = await self.tierClient.lookUp(self.key.name).keyState else { break }
+            guard var found = await self.tierClient.lookUp(self.name).keyState else { break }
             if self.state.withLock({ $0.lock == .held }), !self.hasSeenChange { found.holdOffEnd = earlier.holdOffEnd }
             let removal = TierChange.Entry(
                 key: self.boxedKey,
-                write: self.tierClient.removal(of: self.key.name, at: found)
+                write: self.tierClient.removal(of: self.name, at: found)
             )
             guard let versions = try? await change.write([removal]) else { break }
             if versions != [nil] { return }
@@ -195,7 +198,7 @@ final class SharedWriteThrough<Key: CacheKey, Value: Sendable>: Sendable {
         -> WrittenHoldOff?
     {
         for attempt in 0..<Self.attempts {
-            let lookup = attempt == 0 ? first : await self.tierClient.lookUp(self.key.name)
+            let lookup = attempt == 0 ? first : await self.tierClient.lookUp(self.name)
             if case .unavailable(let error) = lookup { throw error }
             guard let seen = lookup.keyState else { break }
             let write = self.holdOff(over: lookup, at: seen, isExpiry: isExpiry)
@@ -213,7 +216,7 @@ final class SharedWriteThrough<Key: CacheKey, Value: Sendable>: Sendable {
     private func holdOff(over lookup: TierClient.Lookup, at seen: KeyState, isExpiry: Bool) -> TierWrite {
         var next = seen
         next.holdOffEnd = self.endOfWholeHoldOff
-        let removal = self.tierClient.removal(of: self.key.name, at: next)
+        let removal = self.tierClient.removal(of: self.name, at: next)
         guard case .found(let found) = lookup else { return removal }
         let metadata = found.metadata.remaining(at: found.age).holdingOff(
             for: self.tierClient.holdOff?.duration,
@@ -222,7 +225,7 @@ final class SharedWriteThrough<Key: CacheKey, Value: Sendable>: Sendable {
         guard metadata.keptFor > 0 else { return removal }
         let write = try? self.tierClient.write(
             encoded: found.encoded,
-            for: self.key.name,
+            for: self.name,
             metadata: metadata,
             generation: found.generation,
             if: .version(seen.version)
@@ -245,7 +248,7 @@ final class SharedWriteThrough<Key: CacheKey, Value: Sendable>: Sendable {
             return nil
         }
         do {
-            let resource = Resource(writeOf: self.key.name, in: memory.name)
+            let resource = Resource(writeOf: self.name, in: memory.name)
             let lease = try await acquire(locks, resource, self.tierClient.lockOptions(label: "cache write"))
             self.state.withLock { $0.lock = lease == nil ? .busy : .held }
             return lease

@@ -126,7 +126,6 @@ final class SourceAccess<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// The queue of write-behind; `nil` for write-through.
     let behind: WriteBehind<Key, Value>?
     let versions: ChangeVersions
-    let validation: (@Sendable (Value) throws -> Void)?
     /// How long an old value may outlive the commit of a write-through.
     let loadLease: Duration
 
@@ -135,7 +134,6 @@ final class SourceAccess<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         self.loadLease = configuration.loadLease
         self.writer = writing.writer
         self.versions = ChangeVersions(first: writing.firstVersion)
-        self.validation = writing.validation
         switch writing.mode {
         case .through: self.behind = nil
         case .behind(let options, var access):

@@ -46,6 +46,9 @@ final class InFlightLoad: Sendable {
         var onCompletion: (@Sendable () -> Void)?
         /// Called with the outcome, or when the load is superseded before.
         var onObsolete: (@Sendable () -> Void)?
+        /// Whether a caller has begun to wait for a queued load, and what is called then.
+        var isAwaited = false
+        var onAwaited: (@Sendable () -> Void)?
         var tags: TagSet?
         var requiredTags: Set<String> = []
         var entityTag: String?
@@ -78,6 +81,8 @@ final class InFlightLoad: Sendable {
     let isBackground: Bool
     /// Whether the load runs in the task of a caller that holds locks, and waits for no other process.
     let isOfHolder: Bool
+    /// Whether the load may have to wait for its turn in a ``LoadQueue``.
+    let isQueued: Bool
     /// The level of the read that began the load, and when it began.
     let requirement: Requirement
     /// Whether the loader was called, so that the load no longer waits for the tier or another process.
@@ -110,6 +115,7 @@ final class InFlightLoad: Sendable {
         let entityTag: String?
         let isPrefetch: Bool
         var isOfHolder = false
+        var isQueued = false
     }
 
     /// Creates a load that begins now, in an invalidation generation.
@@ -117,6 +123,7 @@ final class InFlightLoad: Sendable {
         self.key = origin.key
         self.isBackground = isBackground
         self.isOfHolder = origin.isOfHolder
+        self.isQueued = origin.isQueued
         self.seenGeneration = Atomic(generation)
         self.resultGeneration = Atomic(generation)
         (self.id, self.generation, self.startedAt) = (id, generation, startedAt)
@@ -289,13 +296,33 @@ final class InFlightLoad: Sendable {
         continuation?.resume(returning: end)
     }
 
-    /// Calls a closure when the load has a result or is interrupted, at once if it has a result; call it once.
+    /// Calls a closure when the load has a result or is interrupted, at once if it has a result.
+    ///
+    /// The closure replaces an earlier one.
     func whenComplete(_ action: @escaping @Sendable () -> Void) {
         let isComplete = self.state.withLock { state in
             if state.outcome == nil { state.onCompletion = action }
             return state.outcome != nil
         }
         if isComplete { action() }
+    }
+
+    /// Records that a caller waits for the result.
+    func noteAwaited() {
+        let action = self.state.withLock { state in
+            state.isAwaited = true
+            return state.onAwaited.take()
+        }
+        action?()
+    }
+
+    /// Calls a closure at the first ``noteAwaited()``, at once if that is past.
+    func whenAwaited(_ action: @escaping @Sendable () -> Void) {
+        let isAwaited = self.state.withLock { state in
+            if !state.isAwaited { state.onAwaited = action }
+            return state.isAwaited
+        }
+        if isAwaited { action() }
     }
 
     /// Cancels the step in progress, while the callers go on waiting for the result.

@@ -5,7 +5,7 @@ public import HoldfastCore
 /// The context of a load: the loader reads the present value from it, and sets how the new one is cached.
 ///
 /// ```swift
-/// try await pages.value(for: path) { context in
+/// let pages = try caches.cache("pages", of: String.self, keyedBy: String.self).withLoader { path, context in
 ///     let response = try await client.get(path, ifNoneMatch: context.stale?.entityTag)
 ///     if response.status == 304 { return try context.notModified() }
 ///     if let ttl = response.maxAge { context.timeToLive = ttl }
@@ -117,6 +117,36 @@ public final class LoadContext<Value: Sendable>: Sendable {
                 settings.entityTag = newValue
                 settings.saysEntityTag = true
             }
+        }
+    }
+
+    /// Sets how one key of a batch is cached; the other settings of the context apply to all its keys.
+    ///
+    /// ```swift
+    /// products.withBatchLoader { ids, context in
+    ///     let found = try await database.products(ids)
+    ///     for (id, product) in found { try context.set(tags: ["brand/\(product.brand)"], for: id) }
+    ///     return found
+    /// }
+    /// ```
+    ///
+    /// - Parameters:
+    ///   - timeToLive: How long the value is fresh; `nil` for no change.
+    ///   - tags: Further tags of the entry.
+    ///   - key: The key. A key that the loader was not asked for is ignored, like its value.
+    /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument`` if the key is not of the cache's key type.
+    public func set<Key: Hashable & Sendable>(timeToLive: Duration? = nil, tags: Set<String> = [], for key: Key)
+        throws(CacheError)
+    {
+        guard self.loader.loads[0].key.isOf(Key.self) else {
+            throw CacheError(.invalidArgument, "the keys of this cache are not of type \(Key.self)")
+        }
+        let key = BoxedKey(key, hash: BoxedKey.hash(of: key))
+        self.loader.change { settings in
+            var own = settings.ofKeys[key] ?? LoaderSettings.OfKey()
+            own.timeToLive = timeToLive ?? own.timeToLive
+            own.tags.formUnion(tags)
+            settings.ofKeys[key] = own
         }
     }
 

@@ -2,7 +2,14 @@
 
 /// The settings of a loader.
 struct LoaderSettings: Sendable {
+    /// What a loader of several keys has set for one of them.
+    struct OfKey: Sendable {
+        var timeToLive: Duration?
+        var tags: Set<String> = []
+    }
+
     var options: CacheOptions
+    var ofKeys: [BoxedKey: OfKey] = [:]
     var entityTag: String?
     /// The tags of what the loader has read.
     var inherited: Set<String> = []
@@ -47,6 +54,16 @@ struct LoaderSettings: Sendable {
         guard !tags.isSubset(of: self.options.tags) else { return }
         self.options.tags.formUnion(tags)
         if self.options.tags.count > CacheLimits.maximumTags { self.options.tags = [CacheLimits.anyTag] }
+    }
+
+    /// Returns the settings of one key, after the loader has returned.
+    func of(_ key: BoxedKey) -> LoaderSettings {
+        guard !self.ofKeys.isEmpty, let own = self.ofKeys[key] else { return self }
+        var settings = self
+        settings.require(own.tags)
+        if let timeToLive = own.timeToLive { settings.options.timeToLive = timeToLive }
+        if settings.options.clampLifetime() { settings.isAdjusted = true }
+        return settings
     }
 
     /// Changes the lifetime.

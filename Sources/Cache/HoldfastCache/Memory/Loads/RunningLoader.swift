@@ -64,12 +64,6 @@ package final class RunningLoader: Sendable {
     /// Adds tags to the entry.
     package func inherit(_ tags: Set<String>) { self.change { $0.inherit(tags) } }
 
-    /// Records that the current loader is the one that all reads use, so a prefetch knows the tags of its entries.
-    static func noteUsualLoader() {
-        guard let loader = self.current, loader.loads[0].isPrefetch else { return }
-        loader.change { $0.isUsualLoader = true }
-    }
-
     /// Ends the call, and returns the settings.
     func close() -> LoaderSettings {
         self.state.withLock { settings in

@@ -95,4 +95,29 @@ struct UsageHistoryTests {
             #expect(loaded.withLock { $0 } == ["report", "rare"])
         }
     }
+
+    @Test(arguments: [true, false])
+    func `a cache's own loader warms by time of day, and gives the entries its tags`(isBatch: Bool) async throws {
+        let nine = Duration.seconds(9 * 3600)
+        for day in 0..<2 { try await self.record(["a", "b"], at: nine + Self.day * day) }
+        let today = nine + Self.day * 2
+        try await self.process(at: today - .seconds(600)) { base, clock in
+            let single = base.withLoader { key, context in
+                context.tags = [key]
+                return key
+            }
+            let batch = base.withBatchLoader { keys, context in
+                for key in keys { try context.set(tags: [key], for: key) }
+                return Dictionary(uniqueKeysWithValues: zip(keys, keys))
+            }
+            let cache = isBatch ? batch : single
+            let warming = Task { try await cache.warmByTimeOfDay() }
+            defer { warming.cancel() }
+            await clock.sleeper(until: today - .seconds(60))
+            clock.set(today - .seconds(60))
+            await clock.sleeper(until: today + .seconds(840))
+            try await cache.invalidate(tag: "a")
+            #expect(cache.cached("a") == nil && cache.cached("b") == "b")
+        }
+    }
 }

@@ -30,13 +30,16 @@ struct WarmingTests {
     }
 
     @Test
-    func `a failed batch is counted, and the others are loaded`() async throws {
+    func `a failed batch is counted, and ends the work`() async throws {
         try await withNodes(1) { (_, nodes) async throws in
             let (cache, loads) = (nodes[0].cache, Counter())
-            let keys = ["bad"] + (0..<150).map { "\($0)" }
-            let end = try await cache.warm(.keys(keys)) { keys in try Self.load(keys, loads) }
-            #expect(end.failures == 100 && end.values == 51)
-            #expect(cache.cached("149") != nil && cache.cached("bad") == nil)
+            let keys = (0..<100).map { "\($0)" } + ["bad"] + (100..<250).map { "\($0)" }
+            var last: WarmingProgress?
+            await #expect(throws: (any Error).self) {
+                try await cache.warm(.keys(keys), onProgress: { last = $0 }, loader: { try Self.load($0, loads) })
+            }
+            #expect(last?.failures == 100 && last?.values == 100)
+            #expect(cache.cached("99") != nil && cache.cached("249") == nil)
         }
     }
 

@@ -16,21 +16,29 @@ extension Cache {
     public func withLoader(_ loader: @escaping @Sendable (Key, LoadContext<Value>) async throws -> Value)
         -> LoadingCache<Key, Value>
     {
-        LoadingCache(self, memory: self, loader: .one(loader))
+        LoadingCache(self, loader: .one(loader))
     }
 
     /// Gives the cache a loader of several keys, so that reads need none.
     ///
     /// - Parameter loader: Loads the missing values of a read. Keys that are missing in the result have no value.
     /// - Returns: This cache with its loader.
-    public func withBatchLoader(_ loader: @escaping @Sendable ([Key]) async throws -> [Key: Value]) -> LoadingCache<
-        Key, Value
-    > {
-        LoadingCache(self, memory: self, loader: .batch(loader))
+    public func withBatchLoader(_ loader: @escaping @Sendable ([Key]) async throws -> [Key: Value])
+        -> LoadingCache<Key, Value>
+    {
+        self.withBatchLoader { keys, _ in try await loader(keys) }
+    }
+
+    /// Gives the cache a loader of several keys that may set how each value is cached.
+    ///
+    /// - Parameter loader: Loads the missing values of a read; see ``LoadContext/set(timeToLive:tags:for:)``.
+    /// - Returns: This cache with its loader.
+    public func withBatchLoader(_ loader: @escaping BatchLoader) -> LoadingCache<Key, Value> {
+        LoadingCache(self, loader: .batch(loader))
     }
 }
 
-extension SharedCache {
+extension AsyncCache {
     /// Gives the cache a loader of one key, so that reads need none.
     ///
     /// - Parameter loader: Loads the value of a key; throws ``NotFound`` when there is none.
@@ -46,16 +54,24 @@ extension SharedCache {
     public func withLoader(_ loader: @escaping @Sendable (Key, LoadContext<Value>) async throws -> Value)
         -> LoadingCache<Key, Value>
     {
-        LoadingCache(self, memory: self.memory, loader: .one(loader))
+        self.memory.withLoader(loader)
     }
 
     /// Gives the cache a loader of several keys, so that reads need none.
     ///
     /// - Parameter loader: Loads the missing values of a read. Keys that are missing in the result have no value.
     /// - Returns: This cache with its loader.
-    public func withBatchLoader(_ loader: @escaping @Sendable ([Key]) async throws -> [Key: Value]) -> LoadingCache<
-        Key, Value
-    > {
-        LoadingCache(self, memory: self.memory, loader: .batch(loader))
+    public func withBatchLoader(_ loader: @escaping @Sendable ([Key]) async throws -> [Key: Value])
+        -> LoadingCache<Key, Value>
+    {
+        self.withBatchLoader { keys, _ in try await loader(keys) }
+    }
+
+    /// Gives the cache a loader of several keys that may set how each value is cached.
+    ///
+    /// - Parameter loader: Loads the missing values of a read; see ``LoadContext/set(timeToLive:tags:for:)``.
+    /// - Returns: This cache with its loader.
+    public func withBatchLoader(_ loader: @escaping Cache<Key, Value>.BatchLoader) -> LoadingCache<Key, Value> {
+        self.memory.withBatchLoader(loader)
     }
 }

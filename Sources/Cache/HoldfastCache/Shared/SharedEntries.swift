@@ -3,23 +3,32 @@
 import Holdfast
 import HoldfastCore
 
-// Changing entries without the source. `TierChange` has what follows each change.
-extension SharedCache {
-    /// Stores a value in the tier and in memory, and notifies the other processes.
-    ///
-    /// The source does not change. To write the value there too, use ``writeToSource(_:for:options:)``.
-    ///
-    /// Needs two round trips, and two more if the tier switches to another store meanwhile. Loads of the key in
-    /// progress, in any process, do not replace the value, nor follow it when it has expired, unless they take longer
-    /// than the ``CacheOptions/hardTimeout`` of both the cache and the entry.
-    ///
-    /// - Parameters:
-    ///   - value: The value.
-    ///   - key: The key.
-    ///   - options: Options of the entry; `nil` for the cache's options.
-    /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument``, and nothing has changed; or with a code
-    ///   of the tier. In that case the key is removed, as after an error of ``remove(_:)-(Key)``.
-    public func set(_ value: Value, for key: Key, options: CacheOptions? = nil) async throws {
+/// The entries of a shared cache, and their changes without the source.
+///
+/// ``AsyncCache`` describes the calls, and ``TierChange`` has what follows each change.
+struct SharedEntries<Key: Hashable & Sendable, Value: Sendable>: Sendable {
+    let memory: Cache<Key, Value>
+    let tierClient: TierClient
+
+    /// Returns `nil` for a local cache.
+    init?(of memory: Cache<Key, Value>) {
+        guard let tierClient = memory.tierClient else { return nil }
+        self.memory = memory
+        self.tierClient = tierClient
+    }
+
+    /// Throws for a local cache, and says for what it lacks a tier.
+    init(of memory: Cache<Key, Value>, for purpose: String) throws(CacheError) {
+        guard let entries = Self(of: memory) else {
+            throw CacheError(.invalidArgument, "cache '\(memory.name)' has no tier \(purpose)")
+        }
+        self = entries
+    }
+
+    /// The name of a key in the tier.
+    func name(of key: Key) -> String { self.memory.keyName?(key) ?? "" }
+
+    func set(_ value: Value, for key: Key, options: CacheOptions?) async throws {
         let options = try self.checked(options, for: key)
         try await self.withRecovery {
             try await self.store(.value(value), for: key, options: options, purpose: .change)
@@ -51,25 +60,9 @@ extension SharedCache {
         }
     }
 
-    /// Replaces a value by a new one that is computed from it, or removes it, also when other processes change it at
-    /// the same time.
-    ///
-    /// Needs two round trips for each attempt, and two more when the old value had tags that the new one does not have.
-    /// Loads of the key in progress, in any process, do not replace the value.
-    ///
-    /// - Parameters:
-    ///   - key: The key.
-    ///   - options: Options of the new entry; `nil` for the cache's options.
-    ///   - makeValue: Computes the new value from the present fresh value, if there is one; `nil` removes the entry.
-    ///     Called again when the entry was changed meanwhile.
-    /// - Returns: The new value.
-    /// - Throws: ``CacheError`` with code ``CacheError/Code/conflict`` after a hundred attempts,
-    ///   ``CacheError/Code/invalidArgument``, or the error of `makeValue`, and nothing has changed; or ``CacheError`` with
-    ///   a code of the tier, and it is unknown whether the entry has changed.
-    @discardableResult
-    public func update(
+    func update(
         _ key: Key,
-        options: CacheOptions? = nil,
+        options: CacheOptions?,
         _ makeValue: (Value?) throws -> Value?
     ) async throws -> Value? {
         let options = try self.checked(options, for: key)
@@ -79,7 +72,7 @@ extension SharedCache {
             () -> Value?? in
             var change = self.beginChange()
             let lookup = self.tierClient.lookup(
-                await self.tierClient.lookUp(key.name),
+                await self.tierClient.lookUp(self.name(of: key)),
                 requiring: self.memory.keyTags(key)
             )
             if case .unavailable(let error) = lookup { throw error }
@@ -135,7 +128,7 @@ extension SharedCache {
         let seen = lookup.keyState ?? .empty
         var entry =
             try value.map { try self.entry(.value($0), for: key, options: options, after: seen, by: change) }
-            ?? .init(key: self.memory.box(key), write: self.tierClient.removal(of: key.name, at: seen))
+            ?? .init(key: self.memory.box(key), write: self.tierClient.removal(of: self.name(of: key), at: seen))
         entry.write.condition = .version(seen.version)
         return try await change.write([entry]).first ?? nil
     }
@@ -201,41 +194,13 @@ extension SharedCache {
         return options
     }
 
-    /// Removes a key from the cache of all processes.
-    ///
-    /// To remove it from the source too, use ``removeFromSource(_:)``.
-    ///
-    /// Needs one round trip. Loads of the key in progress, in any process, are not stored. In a cache with write-through
-    /// it needs two, and for four times ``CacheConfiguration/loadLease`` each value of the key is fresh for one such lease.
-    ///
-    /// - Parameter key: The key.
-    /// - Throws: ``CacheError`` with a code of the tier, or `CancellationError`. The service then repeats the removal
-    ///   until the tier has it. This process does not get the old value meanwhile; others may. Like every change, it
-    ///   throws ``CacheError/Code/notRunning`` and does nothing if the service has a bus and does not run.
-    ///   In a request with an idempotency key, a failure that the service repeats is logged instead of thrown.
-    public func remove(_ key: Key) async throws { try await self.remove([key]) }
+    func remove(_ key: Key) async throws { try await self.remove([key]) }
 
-    /// Removes keys from the cache of all processes.
-    ///
-    /// Needs one round trip for ``CacheLimits/maximumBatch`` keys. The tier keeps a small tombstone for each key,
-    /// whether it was there or not, for an hour and a minute: longer than any load (``CacheLimits/longestLoad``).
-    ///
-    /// - Parameter keys: The keys.
-    /// - Throws: As ``remove(_:)-(Key)``.
-    public func remove(_ keys: some Sequence<Key>) async throws {
+    func remove(_ keys: some Sequence<Key>) async throws {
         try await self.withRecovery { try await self.beginChange().remove(keys.map { self.memory.box($0) }) }
     }
 
-    /// Makes a value stale in all processes: the next read loads the key, and returns the old value if the load fails
-    /// and the options allow it.
-    ///
-    /// Needs two round trips, and two more for each change by others meanwhile. Loads of the key in progress, in any
-    /// process, are not stored. If the key has no entry, this leaves a tombstone as ``remove(_:)-(Key)`` does.
-    ///
-    /// - Parameter key: The key.
-    /// - Throws: ``CacheError`` with a code of the tier, or ``CacheError/Code/conflict``. In that case the value is
-    ///   stale in this process, and the service removes the key from the tier as soon as it can.
-    public func expire(_ key: Key) async throws {
+    func expire(_ key: Key) async throws {
         try await self.withRecovery { try await self.expire(self.memory.box(key), by: self.beginChange()) }
     }
 
@@ -263,33 +228,7 @@ extension SharedCache {
         }
     }
 
-    // MARK: - Invalidation
-
-    /// Invalidates all entries that carry a tag, in all processes.
-    ///
-    /// Needs one round trip for any number of entries. Values with the tag that are being loaded in any process are not
-    /// stored. New callers do not get them, as described for ``Cache/invalidate(tag:)``.
-    ///
-    /// - Parameter tag: The tag.
-    /// - Throws: As ``remove(_:)-(Key)``.
-    public func invalidate(tag: String) async throws { try await self.invalidate(batch: [.tag(tag)]) }
-
-    /// Removes all entries whose key starts with a prefix, in all processes.
-    ///
-    /// Needs one round trip for any number of entries.
-    ///
-    /// - Parameter prefix: The prefix, compared by bytes after Unicode normalization.
-    /// - Throws: As ``remove(_:)-(Key)``.
-    public func invalidate(prefix: String) async throws { try await self.invalidate(batch: [.prefix(prefix)]) }
-
-    /// Removes all entries, in all processes.
-    ///
-    /// Needs one round trip.
-    ///
-    /// - Throws: As ``remove(_:)-(Key)``.
-    public func invalidateAll() async throws { try await self.invalidate(batch: [.all]) }
-
-    func invalidate(batch: [InvalidationScope]) async throws {
-        try await self.withRecovery { try await self.beginChange().invalidate(batch) }
+    func invalidate(_ scope: InvalidationScope) async throws {
+        try await self.withRecovery { try await self.beginChange().invalidate([scope]) }
     }
 }
