@@ -57,7 +57,7 @@ ZOOKEEPER := libzookeeper-java libslf4j-java openjdk-17-jre-headless
 SERVERS := less tmux xz-utils redis-server postgresql pgbouncer memcached nats-server python3-pymemcache $(ZOOKEEPER)
 FAULTS := stunnel4 redis-tools libfaketime openssl openjdk-17-jdk-headless libcurator-recipes-java python3-kazoo python3-redis python3-pip
 
-.PHONY: help demo examples check-examples unit test traits vapor optimised conformance server-faults faults chaos soak check-soak check mutants fuzz sanitize lint api release portability docs check-docs check-manifests format bench bench-cache instructions command program install install-server package clean
+.PHONY: help demo examples check-examples unit test traits vapor optimised conformance server-faults faults chaos soak check-soak check mutants fuzz sanitize lint api release portability docs check-docs check-manifests format bench bench-cache bench-fleet instructions command program install install-server package clean
 
 help: ## Say what can be made
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -246,6 +246,11 @@ bench-cache: ## Measure a service with each kind of cache beside one without; a 
 	@.ci/bootstrap python3 libhiredis-dev libpq-dev libsqlite3-dev libzookeeper-mt-dev redis-server postgresql $(ZOOKEEPER)
 	@$(COMPILE_OPTIMISED),ZooKeeper --product RowReader
 	@python3 -B Benchmarks/worth.py $(BESIDE) "$(OPTIMISED_BUILD)/release/RowReader"
+
+bench-fleet: ## Measure what 4 and 40 idle replicas cost each store, and themselves (BESIDE=another FleetReplica; 15 minutes)
+	@.ci/bootstrap python3 libhiredis-dev libpq-dev libsqlite3-dev libzookeeper-mt-dev redis-server postgresql $(ZOOKEEPER)
+	@$(COMPILE_OPTIMISED),ZooKeeper --product FleetReplica
+	@python3 -B Benchmarks/fleet.py $(BESIDE) "$(OPTIMISED_BUILD)/release/FleetReplica"
 
 instructions: optimised ## Compare the instructions of a lock cycle, hits, a write and misses, and the statements of a miss, with the baseline (WRITE=yes renews it)
 	@.ci/bootstrap python3 valgrind postgresql

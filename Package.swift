@@ -412,12 +412,12 @@ if kinds.contains("optimised") {
     checks.exclude = ["run"]
     package.targets.append(checks)
 }
-// The replica of Benchmarks/worth.py.
-if kinds.contains("bench") {
-    let reader = Target.executableTarget(name: "RowReader", path: "Benchmarks/RowReader", packageAccess: false)
-    reader.dependencies = ["HoldfastKit", "HoldfastPostgresCache", "CPostgres", "CHiredis"]
-    reader.swiftSettings = [.treatAllWarnings(as: .error)]
-    package.targets.append(reader)
+// The replicas of Benchmarks/worth.py and Benchmarks/fleet.py.
+for name in kinds.contains("bench") ? ["RowReader", "FleetReplica"] : [] {
+    let replica = Target.executableTarget(name: name, path: "Benchmarks/\(name)", packageAccess: false)
+    replica.dependencies = ["HoldfastKit", "HoldfastPostgresCache", "CPostgres", "CHiredis"]
+    replica.swiftSettings = [.treatAllWarnings(as: .error)]
+    package.targets.append(replica)
 }
 // The fuzzers are a program for `make fuzz`, where libFuzzer supplies `main`, and a library where they are only compiled.
 if kinds.contains("fuzzer") || kinds.contains("fuzz") {

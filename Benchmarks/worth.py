@@ -69,8 +69,15 @@ def running(*command: str) -> Iterator[int]:
             server.terminate()
 
 
-def redis_on(port: int) -> contextlib.AbstractContextManager[int]:
-    return running("redis-server", "--bind", "127.0.0.1", "--port", str(port), "--save", "")
+def redis_on(port: int, *options: str) -> contextlib.AbstractContextManager[int]:
+    return running("redis-server", "--bind", "127.0.0.1", "--port", str(port), "--save", "", *options)
+
+
+def zookeeper_on(port: int, folder: str) -> contextlib.AbstractContextManager[int]:
+    settings = pathlib.Path(folder, "zoo.cfg")
+    settings.write_text(f"tickTime=2000\ndataDir={folder}\nclientPort={port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n")
+    jars = "/usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar"
+    return running("java", "-cp", jars, "org.apache.zookeeper.server.ZooKeeperServerMain", str(settings))
 
 
 @contextlib.contextmanager
@@ -82,12 +89,7 @@ def start_lock_stores() -> Iterator[dict[str, str]]:
             stack.enter_context(redis_on(port))
             hosts.append(f"127.0.0.1:{port}")
         port = free_port()
-        settings = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()), "zoo.cfg")
-        settings.write_text(
-            f"tickTime=2000\ndataDir={settings.parent}\nclientPort={port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n"
-        )
-        jars = "/usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar"
-        stack.enter_context(running("java", "-cp", jars, "org.apache.zookeeper.server.ZooKeeperServerMain", str(settings)))
+        stack.enter_context(zookeeper_on(port, stack.enter_context(tempfile.TemporaryDirectory())))
         yield {"redlock": f"redis://{','.join(hosts)}?guard=off", "zookeeper": f"zookeeper://127.0.0.1:{port}/bench?tick=2s"}
 
 
