@@ -173,9 +173,10 @@ extension Cache {
         var values = [Key: Value](minimumCapacity: keys.underestimatedCount)
         var others: Set<Key> = []
         let level = options?.consistency
+        let tagsOfCall = options?.tags
         for key in keys {
             let own = tags(key)
-            let required = own.isEmpty ? options?.tags : own.union(options?.tags ?? [])
+            let required = own.isEmpty ? tagsOfCall : own.union(tagsOfCall ?? [])
             if case .hit(let value) = self.fastRead(key, hash: Self.hash(key), at: level, tags: required) {
                 values.updateValue(value, forKey: key)
             } else {

@@ -530,17 +530,19 @@ final class LoadOperation: Sendable {
         since generation: UInt64
     ) -> [LoadResult] {
         var settings = loader.close()
+        let settingsOfKeys = loader.settingsOfKeys.withLock { $0 }
         if loader.loads.allSatisfy(\.isPrefetch) { settings.restrictToGuess() }
         // The tier may know nothing of an invalidation that this cache has from another one.
         let isOutdated =
             !settings.inherited.isEmpty && !self.cache.generations.admits(generation, tags: settings.options.tags)
         return items.indices.map { index in
-            let content = contents.flatMap { contents in Result { try self.cache.validated(contents[index]) } }
-            var result = LoadResult(content, settings: settings.of(items[index].request.key))
+            let content = Result { try self.cache.validated(contents.get()[index]) }
+            var result = LoadResult(content, settings: settings)
             result.isOutdated = isOutdated
             result.hasOutdatedParts = isOutdated
             result.generation = generation
             let item = items[index]
+            if let own = settingsOfKeys[item.request.key] { result.settings.apply(own) }
             if case .success(let content) = result.content, content.isNegative, item.hadValue {
                 result.settings.endsStaleValue = true
             }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCore
+import Synchronization
 
 /// The context of a load: the loader reads the present value from it, and sets how the new one is cached.
 ///
@@ -142,11 +143,11 @@ public final class LoadContext<Value: Sendable>: Sendable {
             throw CacheError(.invalidArgument, "the keys of this cache are not of type \(Key.self)")
         }
         let key = BoxedKey(key, hash: BoxedKey.hash(of: key))
-        self.loader.change { settings in
-            var own = settings.ofKeys[key] ?? LoaderSettings.OfKey()
+        self.loader.settingsOfKeys.withLock { settings in
+            var own = settings[key] ?? LoaderSettings.OfKey()
             own.timeToLive = timeToLive ?? own.timeToLive
             own.tags.formUnion(tags)
-            settings.ofKeys[key] = own
+            settings[key] = own
         }
     }
 

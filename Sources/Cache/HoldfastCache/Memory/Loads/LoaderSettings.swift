@@ -9,7 +9,6 @@ struct LoaderSettings: Sendable {
     }
 
     var options: CacheOptions
-    var ofKeys: [BoxedKey: OfKey] = [:]
     var entityTag: String?
     /// The tags of what the loader has read.
     var inherited: Set<String> = []
@@ -56,14 +55,11 @@ struct LoaderSettings: Sendable {
         if self.options.tags.count > CacheLimits.maximumTags { self.options.tags = [CacheLimits.anyTag] }
     }
 
-    /// Returns the settings of one key, after the loader has returned.
-    func of(_ key: BoxedKey) -> LoaderSettings {
-        guard !self.ofKeys.isEmpty, let own = self.ofKeys[key] else { return self }
-        var settings = self
-        settings.require(own.tags)
-        if let timeToLive = own.timeToLive { settings.options.timeToLive = timeToLive }
-        if settings.options.clampLifetime() { settings.isAdjusted = true }
-        return settings
+    /// Applies the settings of one key, after the loader has returned.
+    mutating func apply(_ own: OfKey) {
+        self.require(own.tags)
+        if let timeToLive = own.timeToLive { self.options.timeToLive = timeToLive }
+        if self.options.clampLifetime() { self.isAdjusted = true }
     }
 
     /// Changes the lifetime.

@@ -26,6 +26,8 @@ package final class RunningLoader: Sendable {
     let fencingToken: FencingToken?
     /// When the first load times out.
     let deadline: ContinuousClock.Instant
+    /// What a loader of several keys has set for single ones.
+    let settingsOfKeys = Mutex<[BoxedKey: LoaderSettings.OfKey]>([:])
     private let state: Mutex<LoaderSettings>
 
     init(
