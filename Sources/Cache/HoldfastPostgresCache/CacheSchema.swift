@@ -54,12 +54,13 @@ extension PostgresPool {
         }
     }
 
-    /// Calls the newest installed version of a function that takes texts.
-    func call(newest function: String, with arguments: [String]) async throws(PostgresFailure) -> [String] {
-        let list = arguments.indices.map { "$\($0 + 1)" }.joined(separator: ", ")
+    /// Returns the rows of the newest installed version of `cache_receive`.
+    func receive(_ topic: String, after cursor: String) async throws(PostgresFailure) -> [String] {
+        // Constants cost the server less than parameters, and these are no secrets.
+        let arguments = "\(topic.sqlLiteral)::text, \(cursor.sqlLiteral)::text"
         return try await self.call(of: CacheSchema.script, priority: .cache) {
             let version = $0.has(CacheSchema.version2) ? 2 : 1
-            return PostgresStatement("\(function)_v\(version)(\(list))\(CacheSchema.withoutFlush)", binding: arguments)
+            return PostgresStatement("cache_receive_v\(version)(\(arguments))\(CacheSchema.withoutFlush)")
         }
     }
 

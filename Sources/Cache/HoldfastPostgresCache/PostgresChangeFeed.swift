@@ -13,6 +13,7 @@ import Synchronization
 /// A change names the table without its schema. It names the rows if the primary key is one column of an integer type,
 /// `text`, `varchar` or `uuid`, and a statement has changed at most 64 of them, or 32 with UUIDs, which are reported in
 /// both upper and lower case. A trigger inserts one row, for which the feed polls every 50 ms, also behind a pooler.
+/// All feeds of a process with the same URL share that poll.
 ///
 /// To name rows, PostgreSQL keeps a copy of all that a statement changes, beyond `work_mem` in temporary files. After
 /// `SELECT holdfast.watch_whole_table('NAME')` it keeps none, and each change concerns the whole table.
@@ -26,7 +27,8 @@ import Synchronization
 /// - A table whose triggers are missing or disabled for 5 s is reported as a failure, and each check invalidates its
 ///   entries. The other tables are still followed.
 /// - Triggers remember where the key is. After a change of the key or a restore they look that up for each statement,
-///   until a program renews them within a minute. On PostgreSQL 13, call `unwatch_table` and `watch_table` instead.
+///   until `watch_table` or the output of `holdfast sql` renews them; `holdfast doctor` says when that would pay. On
+///   PostgreSQL 13, call `unwatch_table` first.
 /// - `TRUNCATE`, and more than about 1,000 rows or 2,000 statements between two reads, are changes of whole tables.
 /// - A partition is named by its root, and also by its own name if that is in `watching:`.
 /// - With `INHERITS`, a change concerns all tables that can share rows.
@@ -55,6 +57,8 @@ public struct PostgresChangeFeed: ChangeFeed, ResumableChangeFeed {
     /// The connections.
     public let pool: PostgresPool
     package let tables: [String]
+    /// The database to follow if it has the tables and that of ``pool`` has not.
+    package var alternative: PostgresPool?
 
     /// Creates a feed without connecting yet.
     ///
@@ -71,15 +75,18 @@ public struct PostgresChangeFeed: ChangeFeed, ResumableChangeFeed {
     /// - Throws: `CacheError` if the database cannot be used.
     public func changes() async throws -> AsyncThrowingStream<TableChanges, any Error> {
         let log = try await self.openLog()
-        let position = Mutex(try await log.read(after: nil).position)
+        let position = Mutex(try await log.poll(after: nil).position)
         return AsyncThrowingStream {
-            while (try? await Task.sleep(for: log.pollInterval)) != nil {
-                if let failure = try await log.watchTables() { throw failure }
-                let batch = try await log.read(after: position.withLock { $0 })
-                position.withLock { $0 = batch.position }
-                if !batch.changes.isEmpty { return batch.changes }
+            do {
+                while true {
+                    if let failure = try await log.watchTables() { throw failure }
+                    let batch = try await log.poll(after: position.withLock { $0 })
+                    position.withLock { $0 = batch.position }
+                    if !batch.changes.isEmpty { return batch.changes }
+                }
+            } catch  where Task.isCancelled {
+                return nil
             }
-            return nil
         }
     }
 
@@ -107,10 +114,8 @@ public struct PostgresChangeFeed: ChangeFeed, ResumableChangeFeed {
     /// - Throws: `CacheError` if the database cannot be used.
     package func report(table: String) async throws -> Bool {
         let schema = "\"\(self.pool.settings.schema)\""
-        let lookup = "SELECT pg_catalog.concat(pg_catalog.to_regclass(\(table.sqlLiteral))::pg_catalog.oid)"
+        guard let oid = try await self.pool.identity(of: table) else { return false }
         return try await self.pool.reporting {
-            let identity = try await self.pool.run(PostgresStatement(lookup, usesPathOfRole: true), priority: .cache)
-            guard let oid = UInt32(identity.joined()) else { return false }
             let senders =
                 "SELECT '' FROM pg_trigger WHERE tgrelid = \(oid) AND tgfoid = to_regproc('\(schema).cache_changed_v1')"
             guard try await !self.pool.query(senders).isEmpty else { return false }
@@ -124,5 +129,27 @@ public struct PostgresChangeFeed: ChangeFeed, ResumableChangeFeed {
         }
     }
 
-    package func openLog() async throws -> any ChangeLog { try await PostgresChangeLog(of: self.tables, in: self.pool) }
+    package func openLog() async throws -> any ChangeLog {
+        try await PostgresChangeLog(of: self.tables, in: self.databaseOfTables())
+    }
+
+    private func databaseOfTables() async throws -> PostgresPool {
+        guard let alternative = self.alternative, let table = self.tables.first else { return self.pool }
+        for pool in [self.pool, alternative] where try await pool.identity(of: table) != nil { return pool }
+        throw CacheError(
+            .tierUnavailable,
+            "the change feed finds \(table) neither in \(self.pool) nor in \(alternative)"
+        )
+    }
+}
+
+extension PostgresPool {
+    /// Returns the OID of a table that is written as in SQL; `nil` if there is none.
+    fileprivate func identity(of table: String) async throws -> UInt32? {
+        let query = "SELECT pg_catalog.concat(pg_catalog.to_regclass(\(table.sqlLiteral))::pg_catalog.oid)"
+        let rows = try await self.reporting {
+            try await self.run(PostgresStatement(query, usesPathOfRole: true), priority: .cache)
+        }
+        return UInt32(rows.joined())
+    }
 }

@@ -13,17 +13,29 @@ final class WatchedTable: Sendable {
         var problem: (error: CacheError, since: ContinuousClock.Instant)?
         /// Whether the last step has left triggers to the next one.
         var isUnfinished = false
-        /// The OID at the last check; empty if the table was missing.
+        /// Whether the last check has found that the role cannot look the name up.
+        var isNameRefused = false
+        /// What the lookup had found before the last check.
+        var checked = Found()
+    }
+
+    /// What a ``TableLookup`` has found; `nil` where it could not tell.
+    private struct Found: Equatable {
+        /// The OID; empty if the table is missing.
         var identity: String?
+        var digest: String?
     }
 
     /// How often the table is checked, and how long it may lack triggers before that is a failure.
-    private static let interval: Duration = .seconds(5)
+    static let interval: Duration = .seconds(5)
+    /// The states of a name that is not valid, is in another database, or is in a schema that the role may not use.
+    private static let refusalsOfName = ["42601", "42602", "0A000", "42501"]
 
     /// The name, as in SQL.
     let name: String
     private let pool: PostgresPool
     private let state = Mutex(State())
+    private let found = Mutex(Found())
 
     init(_ name: String, in pool: PostgresPool) {
         self.name = name
@@ -33,23 +45,31 @@ final class WatchedTable: Sendable {
     /// A digest of the partitions, a tab and the name in tags; a new one invalidates the table.
     var layout: String { self.state.withLock { $0.layout } }
 
-    /// Whether the table did not exist at the last check.
-    var isMissing: Bool { self.state.withLock { $0.identity == "" } }
+    /// Whether the table did not exist at the last lookup.
+    var isMissing: Bool { self.found.withLock { $0.identity == "" } }
+
+    var isNameRefused: Bool { self.state.withLock { $0.isNameRefused } }
+
+    func note(identity: String) { self.found.withLock { $0.identity = identity } }
+
+    func note(digest: String?) { self.found.withLock { $0.digest = digest } }
 
     /// Why the table has not been watched for some seconds.
     var failure: CacheError? {
         self.state.withLock { $0.problem }.flatMap { $0.since + Self.interval <= .now ? $0.error : nil }
     }
 
-    /// Adds missing triggers after each interval, and sooner if some are left or the table has just been created.
+    /// Adds missing triggers if the table has changed or some are left, and otherwise after each interval if in doubt.
     ///
-    /// - Parameter identity: The OID that the name has now; `nil` if that was not looked up.
     /// - Throws: `CacheError` if the database cannot be reached.
-    func checkIfDue(identity: String?) async throws {
+    func checkIfDue() async throws {
         var state = self.state.withLock { $0 }
         let isDue = state.nextCheck <= .now
-        guard isDue || state.isUnfinished || identity != nil && identity != state.identity else { return }
-        state.identity = identity ?? state.identity
+        let found = self.found.withLock { $0 }
+        let isInDoubt = state.problem != nil || found.digest == nil
+        guard found != state.checked || state.isUnfinished || isDue && isInDoubt else { return }
+        state.checked = found
+        state.isNameRefused = false
         let since = state.problem?.since ?? .now
         do {
             let layout = try await self.step()
@@ -58,6 +78,7 @@ final class WatchedTable: Sendable {
             if !state.isUnfinished { state.layout = layout }
         } catch let error as CacheError where (error.underlying as? PostgresFailure)?.endsSession == false {
             state.isUnfinished = false
+            state.isNameRefused = Self.refusalsOfName.contains((error.underlying as? PostgresFailure)?.state ?? "")
             state.problem = (self.error(self.reason(for: error), from: error), since)
         }
         if isDue { state.nextCheck = .now + Self.interval }

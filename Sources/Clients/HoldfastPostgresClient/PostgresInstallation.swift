@@ -31,6 +31,9 @@ package struct PostgresInstallation: Sendable {
     /// Whether no migration or repair is left.
     package var isCurrent: Bool { self.hasAllSteps && self.defects.isEmpty }
 
+    /// Whether all that is left can wait for an administrator, because no guarantee depends on it.
+    var isSettled: Bool { self.hasFunctions && !self.defects.contains { $0.isGrave || $0.mayMend } }
+
     /// Whether this role may do the next migration or repair.
     package var canMigrate: Bool {
         self.hasFunctions ? self.defects.contains(where: \.mayMend) : !self.rows.contains("foreign")

@@ -120,7 +120,7 @@ final class PostgresInstaller: Sendable {
             let last = parts[script.name]
             if found?.isCurrent == false { found?.obstacle = last?.installation.obstacle }
             parts[script.name] = found.map {
-                let pause = $0.isCurrent ? Self.checkInterval : Self.lookInterval
+                let pause = $0.isSettled ? Self.checkInterval : Self.lookInterval
                 return Part(installation: $0, nextLook: .now + pause, nextMigration: last?.nextMigration ?? .now)
             }
             return found

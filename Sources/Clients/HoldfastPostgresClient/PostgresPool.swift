@@ -70,6 +70,9 @@ public final class PostgresPool: Sendable, CustomStringConvertible {
         self.connections = PoolConnections(settings: settings, connect: connect)
     }
 
+    /// Equal for the pools that share their connections.
+    package var connectionsID: ObjectIdentifier { ObjectIdentifier(self.connections) }
+
     /// Runs a statement, and returns its rows.
     package func run(_ statement: PostgresStatement, priority: PostgresPriority = .lock) async throws(PostgresFailure)
         -> [String]

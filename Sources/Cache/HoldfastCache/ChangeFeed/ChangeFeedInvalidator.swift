@@ -109,7 +109,7 @@ public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
             var start: ContinuousClock.Instant?
             defer { if let start, start.duration(to: self.clock.now) >= .seconds(1) { hasWorked = true } }
             if let log = try await (self.feed as? any ResumableChangeFeed)?.openLog() {
-                let position = try await log.read(after: nil).position
+                let position = try await log.poll(after: nil).position
                 start = self.clock.now
                 health.report(nil)
                 try await ChangeLogFollower(

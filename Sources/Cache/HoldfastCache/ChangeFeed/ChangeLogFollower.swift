@@ -2,7 +2,7 @@
 
 import HoldfastCore
 
-/// One subscription to a ``ResumableChangeFeed``: polls once for all caches of this process.
+/// One subscription to a ``ResumableChangeFeed``: polls once for all its caches.
 ///
 /// A shared cache gets the changes through its ``ElectedReader``, and any other one directly.
 struct ChangeLogFollower: Sendable {
@@ -33,7 +33,10 @@ struct ChangeLogFollower: Sendable {
 
     /// Reads the log, and reports a loss.
     func read(after position: FeedPosition?) async throws -> FeedBatch {
-        let batch = try await self.log.read(after: position)
+        self.reportingLoss(of: try await self.log.read(after: position))
+    }
+
+    private func reportingLoss(of batch: FeedBatch) -> FeedBatch {
         if let loss = batch.loss { self.onInterruption(loss) }
         return batch
     }
@@ -59,10 +62,11 @@ struct ChangeLogFollower: Sendable {
         var nextRead = self.clock.now + Self.standbyInterval
         while true {
             self.health.finish(.source)
-            try await self.clock.sleep(for: self.log.pollInterval)
-            guard readsForItself || readers.contains(where: \.isReading) || self.clock.now >= nextRead else { continue }
-            self.health.begin(.source)
-            let batch = try await self.read(after: position)
+            while !readsForItself, !readers.contains(where: \.isReading), self.clock.now < nextRead {
+                try await self.clock.sleep(for: self.log.pollInterval)
+            }
+            self.health.begin(.source, after: self.log.pollInterval)
+            let batch = self.reportingLoss(of: try await self.log.poll(after: position))
             position = batch.position
             nextRead = self.clock.now + Self.standbyInterval
             for reader in readers { reader.add(batch) }

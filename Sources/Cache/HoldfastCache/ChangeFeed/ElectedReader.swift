@@ -230,7 +230,7 @@ final class ElectedReader: Sendable {
     private func holdElections(for lease: ReaderLease) async -> ReaderLease {
         var lease = lease
         while !Task.isCancelled {
-            let start = self.clock.now
+            let start = self.cache.now
             var hasReachedTier = true
             do {
                 try await self.campaign(for: &lease)
@@ -245,7 +245,10 @@ final class ElectedReader: Sendable {
             }
             self.news.wake(.signal)
             // The pause counts from the start, or the round trips to a slow tier would add up to more than the lease.
-            let next = (hasReachedTier ? start : self.clock.now) + pause
+            // It ends at a multiple of itself, so that a tier can send the calls of all caches together.
+            let now = self.cache.now
+            let end = hasReachedTier ? (start / pause.nanoseconds + 1) * pause.nanoseconds : now.after(pause)
+            let next = self.clock.now + .nanoseconds(end - now)
             _ = await self.earlyElection.wait(until: election.isWon ? next : min(next, lease.end), on: self.clock)
         }
         return lease

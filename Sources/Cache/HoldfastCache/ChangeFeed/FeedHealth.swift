@@ -27,7 +27,9 @@ final class FeedHealth: Sendable {
     init(clock: any LeaseClock) { self.clock = clock }
 
     /// For how long the oldest step has not succeeded.
-    var delay: Duration { self.state.withLock { $0.unfinished.values.min() }?.duration(to: self.clock.now) ?? .zero }
+    var delay: Duration {
+        max(.zero, self.state.withLock { $0.unfinished.values.min() }?.duration(to: self.clock.now) ?? .zero)
+    }
 
     /// Since when a step has not succeeded.
     func start(of step: Step) -> ContinuousClock.Instant? { self.state.withLock { $0.unfinished[step] } }
@@ -42,7 +44,11 @@ final class FeedHealth: Sendable {
     func report(_ error: (any Error)?) { self.state.withLock { $0.error = error } }
 
     /// Records the beginning of a step, unless it repeats one that has not succeeded.
-    func begin(_ step: Step) { self.state.withLock { $0.unfinished[step] = $0.unfinished[step] ?? self.clock.now } }
+    ///
+    /// A pause with which the step begins is no delay.
+    func begin(_ step: Step, after pause: Duration = .zero) {
+        self.state.withLock { $0.unfinished[step] = $0.unfinished[step] ?? self.clock.now + pause }
+    }
 
     func finish(_ step: Step) { self.state.withLock { $0.unfinished[step] = nil } }
 }

@@ -11,13 +11,18 @@ package protocol ResumableChangeFeed: Sendable {
 
 /// The changes of a database, which several tasks can read from different positions.
 package protocol ChangeLog: Sendable {
-    /// The pause between two reads.
+    /// The pause between two polls.
     var pollInterval: Duration { get }
 
     /// Does what is due to keep the tables watched, and returns why one has not been for some seconds.
     func watchTables() async throws -> CacheError?
 
-    /// Returns what was committed since a position; without one, ``TableChanges/unknown``.
+    /// Waits for the next poll, which subscriptions can share, and returns what was committed since the last call.
+    ///
+    /// - Parameter position: That of the last call; `nil` for the first one, which returns ``TableChanges/unknown``.
+    func poll(after position: FeedPosition?) async throws -> FeedBatch
+
+    /// Returns what was committed since any position; without one, ``TableChanges/unknown``.
     func read(after position: FeedPosition?) async throws -> FeedBatch
 }
 

@@ -140,13 +140,42 @@ BEGIN
     RETURN '';
 END $$;
 
--- Does the upkeep of a topic, and returns the rows of cache_messages_v2.
+-- Returns the present snapshot if a reader has missed nothing since its cursor and no sweep is under way, or else NULL.
+CREATE OR REPLACE FUNCTION holdfast.cache_quiet_snapshot_v3(wanted text, after text) RETURNS text LANGUAGE plpgsql STABLE
+SET search_path = pg_catalog, pg_temp SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+SET plan_cache_mode = force_generic_plan AS $$
+DECLARE
+    before pg_snapshot := split_part(after, ' ', 3);
+    present pg_snapshot := pg_current_snapshot();
+BEGIN
+    PERFORM FROM holdfast.cache_topics WHERE topic = wanted AND freed IS NULL
+        AND starts_with(after, concat(epoch, '/', pg_relation_filenode('holdfast.cache_messages'), ' ', sweeps, ' '))
+        AND (wanted <> 'changes' OR dropped = coalesce(pg_sequence_last_value('holdfast.cache_change_dropped'), 1))
+        AND NOT EXISTS (SELECT FROM holdfast.cache_between_v2(before, present) WHERE topic = wanted);
+    RETURN CASE WHEN FOUND AND pg_snapshot_xmax(before) <= pg_snapshot_xmax(present) THEN present END;
+END $$;
+
+-- Returns the rows of cache_messages_v2. It does the upkeep of the topic when there are messages, and otherwise once a
+-- second for each reader. For that, it adds the second of the last upkeep to the cursor.
 CREATE OR REPLACE FUNCTION holdfast.cache_receive_v2(wanted text, after text) RETURNS SETOF text LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp SET lock_timeout = '5s' AS $$
 DECLARE
-    is_sweeping boolean := holdfast.cache_sweep_messages_v2(wanted);
+    this_second text := floor(date_part('epoch', now()))::bigint;
+    quiet text := pg_current_snapshot();
+    is_sweeping boolean;
     reply text[];
 BEGIN
+    IF split_part(after, ' ', 4) = this_second THEN
+        -- If no transaction at all has ended, no table needs to be read.
+        IF quiet <> split_part(after, ' ', 3) THEN quiet := holdfast.cache_quiet_snapshot_v3(wanted, after); END IF;
+        IF quiet IS NOT NULL THEN
+            RETURN NEXT concat_ws(' ', split_part(after, ' ', 1), split_part(after, ' ', 2), quiet, this_second);
+            RETURN NEXT 'true';
+            RETURN;
+        END IF;
+    END IF;
+
+    is_sweeping := holdfast.cache_sweep_messages_v2(wanted);
     PERFORM set_config('synchronous_commit', 'off', true);
     IF wanted = 'changes' THEN PERFORM holdfast.cache_admit_changes_v2(); END IF;
     SELECT holdfast.cache_messages_v2(wanted, after) INTO reply;
@@ -155,6 +184,8 @@ BEGIN
         PERFORM pg_notify('holdfast' || ' ' || wanted, '') FROM holdfast.cache_topics
         WHERE topic = wanted AND listened_at > now() - interval '1 minute';
     END IF;
+    -- A topic without an epoch, or with a sweep that has more to delete, needs its upkeep at the next call too.
+    IF NOT is_sweeping AND split_part(reply[1], ' ', 3) <> '' THEN reply[1] := reply[1] || ' ' || this_second; END IF;
     RETURN QUERY SELECT unnest(reply);
 END $$;
 

@@ -4,7 +4,7 @@
 -- with the rights of its owner, so that writers need none here.
 --
 -- Most of their cost is the start of each query and expression. So the usual road of each has one query, whose plan the
--- session keeps.
+-- session keeps. JIT is off, because a plan that was made under a writer's odd settings would be compiled at each later write.
 
 -- Sets holdfast_feed.keys to the table, the operation, whether the keys are UUIDs, and an array of up to 129 keys. The
 -- setting is empty if any row may have changed. The trigger's arguments are those of key.sql. If it has none, or the table
@@ -13,7 +13,7 @@
 -- The function names nothing in this schema, which the writer may not see. It runs in the writer's search path, so each
 -- function, operator and type has its schema. Keys become text by format, and not by a cast, which the owner of a type
 -- can define.
-CREATE OR REPLACE FUNCTION holdfast.cache_collect_v2() RETURNS trigger LANGUAGE plpgsql AS $$
+CREATE OR REPLACE FUNCTION holdfast.cache_collect_v2() RETURNS trigger LANGUAGE plpgsql SET jit = off AS $$
 #variable_conflict use_variable
 DECLARE
     key pg_catalog.text[] := TG_ARGV[0:];
@@ -98,7 +98,7 @@ END $$;
 --     its first caller.
 --   - Arguments have exactly the types of the parameters, so that no overload can be a better match.
 CREATE OR REPLACE FUNCTION holdfast.cache_changed_v1() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER
-SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan AS $$
+SET search_path = pg_catalog, pg_temp SET plan_cache_mode = force_generic_plan SET jit = off AS $$
 DECLARE
     collected text COLLATE "C" := current_setting('holdfast_feed.keys', true);
     keys text[] COLLATE "C";

@@ -1,9 +1,10 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- The watched tables whose collectors are missing or outdated, or whose senders are disabled, as rows of defects.sql.
+-- No program renews a collector that works, because the writers of the table would wait for that.
 SELECT format(CASE WHEN is_replaced THEN 'the triggers of the change feed on %s (owner %s) are outdated, which slows its writers'
     ELSE 'the change feed cannot tell the rows of %s (owner %s) apart' END, c.oid::regclass, relowner::regrole), false,
     format('SELECT holdfast.cache_add_collectors_v2(%s::regclass)', c.oid),
-    has_table_privilege(c.oid, 'TRIGGER') AND has_schema_privilege(relnamespace, 'USAGE')
+    NOT is_replaced AND has_table_privilege(c.oid, 'TRIGGER') AND has_schema_privilege(relnamespace, 'USAGE')
 FROM pg_class AS c JOIN (
     SELECT relation, bool_and(is_replaced) AS is_replaced FROM (
 @OUTDATED_COLLECTORS@

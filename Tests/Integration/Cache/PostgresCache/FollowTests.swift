@@ -65,11 +65,57 @@ struct FollowTests {
         }
     }
 
+    enum Stores: CaseIterable {
+        case cachesInMemory
+        case tableBesideLocks
+        case tableBesideCaches
+        case tableElsewhere
+    }
+
+    @Test(arguments: Stores.allCases)
+    func `follow finds the database of its table`(stores: Stores) async throws {
+        let server = try await SharedServers.postgres.value
+        let schema = "s\(UInt64.random(in: 0 ... .max))"
+        let table = "\(schema).price"
+        try await server.execute(
+            "CREATE SCHEMA \(schema); CREATE TABLE \(table) (id integer PRIMARY KEY)",
+            as: PostgresServer.role
+        )
+        let url = server.url() + "&schema=\(schema)"
+        let otherURL = server.url(as: "postgres", in: "postgres") + "&schema=\(schema)"
+        let holdfast =
+            switch stores {
+            case .cachesInMemory: try HoldfastService(url: url, cachesURL: "memory:")
+            case .tableBesideLocks: try HoldfastService(url: url, cachesURL: otherURL)
+            case .tableBesideCaches: try HoldfastService(url: otherURL, cachesURL: url)
+            case .tableElsewhere: try HoldfastService(url: "memory:")
+            }
+        let prices = try holdfast.caches.cache("prices", of: Int.self, keyedBy: Int.self).withLoader { $0 }
+        if stores == .tableElsewhere {
+            try holdfast.follow(table: table, byPrimaryKeyIn: prices, databaseURL: url)
+        } else {
+            try holdfast.follow(table: table, byPrimaryKeyIn: prices)
+        }
+        try await withHoldfast(holdfast) { _ in
+            try await eventually {
+                try await server.execute("SELECT 1 FROM pg_trigger WHERE tgrelid = '\(table)'::regclass").count > 0
+            }
+            // The second change cannot be covered by the invalidation at the start of the feed.
+            for id in 1...2 {
+                _ = try await prices.value(for: id)
+                try await server.execute("INSERT INTO \(table) VALUES (\(id))")
+                try await eventually { prices.cached(id) == nil }
+            }
+        }
+    }
+
     @Test func `another store has no tables`() throws {
         try HoldfastService(postgres: "memory:").follow(["price"], invalidating: [])
-        let holdfast = try HoldfastService(url: "sqlite:")
-        let error = #expect(throws: LockError.self) { try holdfast.follow(["price"], invalidating: []) }
-        #expect(error?.message.contains("PostgresChangeFeed") == true)
+        for cachesURL in [nil, "memory:"] {
+            let holdfast = try HoldfastService(url: "sqlite:", cachesURL: cachesURL)
+            let error = #expect(throws: LockError.self) { try holdfast.follow(["price"], invalidating: []) }
+            #expect(error?.message.contains("databaseURL:") == true)
+        }
     }
 
     @Test func `the variables of a Vapor service make a URL`() throws {

@@ -241,6 +241,6 @@ struct RepairTests {
                 WHERE pronamespace = '\(self.schema)'::regnamespace GROUP BY is_cache ORDER BY is_cache
                 """
         )
-        #expect(revisions == ["4 f0bf73f1", "5 d8d182f7"])
+        #expect(revisions == ["4 f0bf73f1", "6 217fc207"])
     }
 }

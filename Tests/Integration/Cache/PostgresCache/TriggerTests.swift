@@ -77,7 +77,10 @@ final class TriggerTests: Sendable {
         ("ALTER TABLE item ALTER id TYPE numeric", "item"),
         ("ALTER TABLE item DROP note, DROP id", "item"),
     ])
-    func `a change of the table is followed at once, and the triggers are renewed`(change: String, message: String)
+    func `a change of the table is followed at once, and only the SQL of the owner renews the triggers`(
+        change: String,
+        message: String
+    )
         async throws
     {
         // A change by another test can make the session read the catalog again.
@@ -90,8 +93,12 @@ final class TriggerTests: Sendable {
         guard message != "item", canReplaceTriggers == ["t"] else { return }
         #expect(try await self.looksUpKey())
         #expect(try await self.findings().map { $0.contains("slows its writers") } == [true])
+        // A program would have to lock the table.
+        _ = try await PostgresCacheTier(self.pool()).read(["k"], in: "n")
+        _ = try await PostgresChangeFeed(self.pool(), watching: ["\(self.schema).item"]).changes()
+        #expect(try await self.findings().count == 1)
         try await eventually {
-            _ = try await PostgresCacheTier(self.pool()).read(["k"], in: "n")
+            try await self.execute(PostgresCacheTier.installationSQL(schema: self.schema))
             return try await !self.looksUpKey()
         }
         #expect(try await self.findings() == [])

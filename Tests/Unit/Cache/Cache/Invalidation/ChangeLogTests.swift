@@ -25,6 +25,11 @@ struct ChangeLogTests {
         func openLog() -> any ChangeLog { self }
         func watchTables() -> CacheError? { nil }
 
+        func poll(after position: FeedPosition?) async throws -> FeedBatch {
+            if position != nil { try await self.shared.clock.sleep(for: self.pollInterval) }
+            return try await self.read(after: position)
+        }
+
         func read(after position: FeedPosition?) async throws -> FeedBatch {
             try await self.shared.clock.sleep(for: self.latency.withLock { $0 })
             let commits = self.commits.all
