@@ -55,7 +55,8 @@ class Figures(NamedTuple):
 def ask(port: int, command: bytes) -> str:
     """Sends a command, once the server listens, and returns all that it answers."""
     for _ in range(300):
-        with contextlib.suppress(ConnectionError), socket.create_connection(("127.0.0.1", port)) as connection:
+        # A ZooKeeper that is starting can leave a connection open without an answer.
+        with contextlib.suppress(ConnectionError, TimeoutError), socket.create_connection(("127.0.0.1", port), 2) as connection:
             connection.sendall(command)
             answer = connection.makefile(encoding="utf-8").read()
             if ":" in answer:
@@ -163,7 +164,8 @@ def calls_of_run(store: Store, fleet: Fleet) -> float:
 def measure(program: str, kind: str, size: int, tables: int, seconds: float) -> Figures:
     with start(kind, tables) as store, contextlib.ExitStack() as stack:
         fleet = Fleet(program, store, size, stack)
-        time.sleep(2)
+        # An idle backend of PostgreSQL publishes its counts after up to 10 s.
+        time.sleep(12 if kind == "postgres" else 2)
         # Before the change feed begins, whose calls would hide those of the job.
         of_run = calls_of_run(store, fleet)
         fleet.tell(f"follow {tables}")
@@ -181,8 +183,9 @@ def cost_of_select(clients: int, seconds: float) -> float:
         options = [f"--client={clients}", f"--rate={clients * POLLS_A_SECOND}", "--time=3600", f"--file={script.name}"]
         with running("pgbench", "--no-vacuum", *options, store.urls[0]):
             time.sleep(2)
-            calls, _, processor_ms, _ = idle_rates(store, seconds)
-        return processor_ms / calls
+            processor_ms = idle_rates(store, seconds)[2]
+        # PostgreSQL publishes no counts of a backend that reads no table.
+        return processor_ms / (clients * POLLS_A_SECOND)
 
 
 def main() -> None:
