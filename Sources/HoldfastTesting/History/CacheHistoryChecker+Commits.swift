@@ -11,10 +11,13 @@ extension CacheHistoryChecker {
         package var bound: Duration
         /// The times in which the tier has dropped entries.
         package var evictions: [ClosedRange<Duration>]
+        /// Whether a dead writer may leave the old value for `staleIfError`, which only reads without a level never get.
+        package var keepsStaleValues: Bool
 
         /// Creates the rule.
-        package init(bound: Duration, evictions: [ClosedRange<Duration>] = []) {
+        package init(bound: Duration, evictions: [ClosedRange<Duration>] = [], keepsStaleValues: Bool) {
             self.bound = bound
+            self.keepsStaleValues = keepsStaleValues
             self.evictions = evictions
         }
     }
@@ -36,7 +39,8 @@ extension CacheHistoryChecker {
             let miss = key.reads.first { seen, read in
                 let isFromMemory = read.consistency ?? .memory == .memory
                 let begin = read.time.lowerBound
-                guard begin > due + (isFromMemory && mayLoseMessage ? self.revalidationInterval : .zero),
+                guard !rule.keepsStaleValues || read.consistency == nil,
+                    begin > due + (isFromMemory && mayLoseMessage ? self.revalidationInterval : .zero),
                     seen ?? key.lastRemoval(at: read.time.upperBound, isInSource: false) < version,
                     seen.flatMap(key.endOfSet).map({ $0 < start }) ?? true
                 else { return false }

@@ -151,7 +151,7 @@ final class StoreRun {
         // Real processes also wait for timeouts and for new connections.
         var checker = CacheHistoryChecker(delay: .seconds(3), revalidationInterval: plan.revalidationInterval)
         checker.losses = failovers.map { ($0.lowerBound - .seconds(3))...$0.upperBound }
-        checker.commits = .init(bound: CacheWorkload.commitBound)
+        checker.commits = .init(bound: CacheWorkload.commitBound, keepsStaleValues: plan.expires)
         return checker.check(events).compactMap { violation in
             // A recorded outage may concern only some servers, so that a process has nothing to report.
             if violation.cause == .unreported { return nil }

@@ -106,7 +106,11 @@ package final class CacheSimulation: RowStorage {
         let state = self.state.withLock { $0 }
         var checker = CacheHistoryChecker(revalidationInterval: self.plan.revalidationInterval)
         (checker.losses, checker.evictions) = (state.losses, self.plan.expires ? nil : state.evictions)
-        checker.commits = .init(bound: CacheWorkload.commitBound, evictions: state.evictions)
+        checker.commits = .init(
+            bound: CacheWorkload.commitBound,
+            evictions: state.evictions,
+            keepsStaleValues: self.plan.expires
+        )
         return CheckedRun(
             "simulated \(self.server), \(self.plan.writing)",
             plan: self.plan,

@@ -54,7 +54,9 @@ extension CacheWorkload: CacheWriter {
 
     func load(_ keys: [String], context: LoadContext<Int>?) async throws -> [String: Int] {
         // A loader may return its stale value, so that has to be as valid as any other read.
-        if let stale = context?.stale { self.recordRead(of: keys[0], value: stale.value, since: self.host.now()) }
+        if let stale = context?.stale {
+            self.recordRead(of: keys[0], value: stale.value, since: self.host.now(), at: .memory)
+        }
         var found: [String: Int] = [:]
         for key in keys { found[key] = try self.storage.row(key).flatMap { $0.isRemoved ? nil : Int($0.version) } }
         // A loader knows its tags only at the end.
