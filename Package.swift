@@ -319,7 +319,7 @@ let website: Uses = ["WebTestSupport", "HoldfastGRDB", "HoldfastMacros"]
 tests(
     "Integrations/Hummingbird",
     .trait,
-    uses: website + redis + postgresCache + ["CacheTestSupport", "KeyTestSupport"]
+    uses: website + redis + postgresCache + recorders + ["CacheTestSupport", "KeyTestSupport"]
 )
 tests("Server/Access", .unit, uses: ["HoldfastAccess"])
 tests("Server/Audit", .unit, uses: ["HoldfastAudit"])

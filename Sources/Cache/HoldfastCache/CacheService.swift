@@ -467,6 +467,8 @@ protocol ServedCache: AnyObject, Sendable {
     func sweep()
     /// The statistics since the cache was created.
     func statistics() -> CacheStatistics
+    /// Its open and failed calls.
+    var calls: CallMonitor { get }
     /// The state for a report to operators; hot keys are counted from the first call on.
     func stateForOperators(withKeys: Bool) -> ProcessReport.CacheState
     /// Stops counting hot keys.
@@ -603,6 +605,7 @@ extension CacheService {
             let end = self.clock.now.after(self.configuration.drainTimeout)
             return await self.deliverChanges(by: end, isLastAttempt: true)
         }
+        self.noteShutdown()
         let drained = self.state.withLock { state -> Wakeup? in
             state.phase = .draining
             guard state.loads > 0, reasons.contains(.stopped) else { return nil }

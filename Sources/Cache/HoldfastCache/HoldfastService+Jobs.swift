@@ -155,6 +155,8 @@ final class ServiceJobs: Sendable {
     private struct State {
         var names: Set<Resource> = []
         var schedules: [Resource: (work: BackgroundWork, run: DirectRun)] = [:]
+        /// The schedules after ``stop()``, whose runs may be in their grace periods.
+        var stopping: [BackgroundWork] = []
         var feeds: [any ChangeFeed] = []
         var gracePeriod = Duration.zero
         /// The work of the jobs that were added before the start; `nil` after the end.
@@ -227,10 +229,16 @@ final class ServiceJobs: Sendable {
             state.starting = nil
             state.held = nil
             state.feeds = []
+            state.stopping += state.schedules.values.map(\.work)
             return exchange(&state.schedules, with: [:])
         }
         for name in schedules.keys.sorted() { schedules[name]?.work.stop(withService: true) }
         self.added.continuation.finish()
+    }
+
+    /// Cancels the runs that are in their grace periods.
+    func endGracePeriods() {
+        for work in self.state.withLock({ exchange(&$0.stopping, with: []) }) { work.stop(withService: true) }
     }
 
     /// Runs the jobs until ``stop()``.

@@ -117,10 +117,10 @@ public final class HoldfastService: Sendable {
 
     /// Stops the service, and waits until it has stopped, even if the current task is cancelled.
     ///
-    /// First a run in progress has its grace period. Then schedules and elections are cancelled, and have
+    /// First a run in progress has its grace period. Then schedules and elections are cancelled, and have at least half of
     /// ``CacheServiceConfiguration/drainTimeout`` to end and to record that. Then loads, writes, removals and messages of
-    /// the caches have that time. Then the locks stop, which cancels work that still holds one. What is cancelled has one
-    /// more second to end and to release its locks. Call the function any number of times.
+    /// the caches have that whole timeout. Then the locks stop, which cancels work that still holds one. What is
+    /// cancelled has one more second to end and to release its locks. Call the function any number of times.
     public func shutDown() async {
         // A service that never ran stops its parts too, so that their callers do not wait for a start.
         self.launch()
@@ -242,10 +242,8 @@ public final class HoldfastService: Sendable {
                 self.stopRequest.wake(.stopped)
             }
             _ = await self.stopRequest.wait()
-            self.jobs.stop()
-            await self.waitBriefly(for: self.jobs.gracePeriod + self.caches.configuration.drainTimeout) {
-                self.jobs.hasEnded
-            }
+            self.caches.noteShutdown()
+            await self.stopJobs()
             await self.drainCaches(until: cachesStopped)
             let checks = [self.locks, self.cacheLocks].map { $0.releaseCheck() }
             self.locks.stop()
@@ -256,6 +254,18 @@ public final class HoldfastService: Sendable {
             self.end()
         }
         if let failure = self.failure { throw failure }
+    }
+
+    private func stopJobs() async {
+        self.jobs.stop()
+        let drainTimeout = self.caches.configuration.drainTimeout
+        if self.testClock?.advancesByItself == false {
+            // The time of a grace period may never pass.
+            await self.waitBriefly { self.jobs.hasEnded }
+            self.jobs.endGracePeriods()
+        }
+        // With the defaults, the whole shutdown thus stays below the 30 s that Kubernetes gives it.
+        await self.waitBriefly(for: max(drainTimeout, self.jobs.gracePeriod + drainTimeout / 2)) { self.jobs.hasEnded }
     }
 
     private func drainCaches(until stopped: Wakeup) async {

@@ -46,7 +46,7 @@ package struct ListCommand<Storage: StoreSource>: StoreCommand {
         statuses.sort { $0.resource < $1.resource }
         switch self.output.format {
         case .table:
-            if statuses.isEmpty { return Output.note("no locks are held in \(try self.storage.name())") }
+            if statuses.isEmpty { return Output.note(try self.storage.absence(ofLocksMatching: self.pattern)) }
             let style = TerminalStyle.forOutput()
             for line in StatusView.holders(statuses).lines(style: style) { try Output.line(line) }
         case .json, .jsonl: try self.output.writeJSON(statuses.map(StatusView.json))
@@ -75,5 +75,15 @@ extension LockService {
             Output.note("the list is incomplete: this user has no permission to read \(nodes) of the store")
         }
         return statuses
+    }
+}
+
+extension StoreSource {
+    /// Returns the note of a command that has found no lock.
+    package func absence(ofLocksMatching pattern: String) throws -> String {
+        guard pattern != "*" else { return "no locks are held in \(try self.name())" }
+        let shown = TerminalText.escaped(pattern)
+        let hint = pattern.contains("*") ? "" : "; for all names that begin so, write \(ShellText.quoted(shown + "*"))"
+        return "no locks are held in \(try self.name()) that match \(ShellText.quoted(shown))\(hint)"
     }
 }

@@ -45,7 +45,7 @@ enum FillStatus {
 }
 
 extension QuorumTable {
-    /// Says whether a server of a Redlock may be taken down, and writes nothing.
+    /// Says whether all servers of a Redlock have the sessions, and writes nothing.
     ///
     /// - Returns: Nothing if no process of this version has kept sessions on the servers.
     package static func diagnose(_ tier: ShardedTier) async -> [Finding] {
@@ -63,9 +63,9 @@ extension QuorumTable {
         case .failed(let cause), .lacksRoom(let cause): value = "not copied to all servers, because \(cause)"
         case .running: value = "being copied to all servers"
         case nil where !others.isEmpty: value = "may be missing on \(others.joined(separator: ", "))"
-        case nil: return [Finding(name: "sessions", value: "on all servers, so one server may be taken down")]
+        case nil: return [Finding(name: "sessions", value: "on all servers")]
         }
-        let advice = "take no server down until this line is ok; any running service that keeps sessions copies them"
+        let advice = "take no server down now; any running service that keeps sessions copies them"
         return [Finding(name: "sessions", value: value, severity: .warning, advice: advice)]
     }
 }

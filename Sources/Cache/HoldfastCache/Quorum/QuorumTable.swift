@@ -241,6 +241,10 @@ extension CacheService {
         }
         table.namespaces.withLock { _ = $0.insert(namespace) }
         if table === fresh {
+            self.warn(
+                "sessions and idempotency keys on Redlock keep working, but are frozen and gain nothing; keep them in "
+                    + "PostgreSQL, Redis Sentinel or a Cluster by cachesURL: or HOLDFAST_CACHES_STORE, as Upgrading.md describes"
+            )
             self.tasks.add { [weak self] in await QuorumFill.watch(table, moving: move, log: self?.warningLog) }
         }
         return table

@@ -44,6 +44,7 @@ final class OperatorResponder: Sendable {
     /// The type of the error that ends the program.
     private let finalError = Mutex<String?>(nil)
     private let failure = Mutex<Failure?>(nil)
+    private let lockStore = Mutex<LockStoreIdentity?>(nil)
 
     /// Creates a responder; `nil` if the tier must get no records.
     init?(tier: any CacheTier, origin: UInt64, clock: CacheClock) {
@@ -71,10 +72,19 @@ final class OperatorResponder: Sendable {
         await withDiscardingTaskGroup { group in
             var session = Session()
             var next: Int64?
+            var nextIdentity: Int64 = 0
             if self.exchange.isKnownToCommands { self.wake.wake(.timer) }
             while case let reasons = await service.timers.wait(for: self.wake, until: next.take()),
                 !reasons.contains(.cancelled)
             {
+                if self.clock.now >= nextIdentity, let locks = service.state.withLock({ $0.otherLocks }) {
+                    nextIdentity = self.clock.now.after(ReportExchange.idleInterval)
+                    // Beside the reports, which a lock store that is down must not delay.
+                    group.addTask {
+                        let identity = await locks.storeIdentity()
+                        self.lockStore.withLock { $0 = identity }
+                    }
+                }
                 let isAsked = reasons.contains(.signal) || self.clock.now < session.end
                 do {
                     try await self.respond(for: service, in: &session) { request in
@@ -137,6 +147,7 @@ final class OperatorResponder: Sendable {
     private func store(_ report: ProcessReport, for ttl: Duration = ReportExchange.reportTTL) async throws {
         var report = report
         report.uptime = self.uptime
+        report.lockStore = self.lockStore.withLock { $0 }
         report.hasTerminal = isatty(STDIN_FILENO) == 1
         try await self.exchange.store(report, in: self.slot, for: ttl)
     }

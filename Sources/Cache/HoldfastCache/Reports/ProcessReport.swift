@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import Holdfast
-import HoldfastCore
+package import HoldfastCore
 package import HoldfastSupport
 import Synchronization
 
@@ -50,7 +50,8 @@ package struct ProcessReport: Codable, Sendable {
     }
 
     private enum CodingKeys: CodingKey {
-        case id, name, listening, failing, caches, omitted, incidents, calls, ended, uptime, error, hasTerminal
+        case id, name, listening, failing, caches, omitted, incidents, calls, ended, uptime, error, hasTerminal,
+            lockStore
     }
 
     /// The most hot keys of a cache.
@@ -82,6 +83,8 @@ package struct ProcessReport: Codable, Sendable {
     package var error: String?
     /// Whether its input is a terminal.
     package var hasTerminal: Bool?
+    /// Where its locks are; `nil` from earlier versions, and if that is not known.
+    package var lockStore: LockStoreIdentity?
     /// The figures of each cache five to ten minutes ago, if the operator has watched for so long.
     package var earlier: [String: CacheFigures] = [:]
     /// How long ago the report was stored, by the clock of the tier.
@@ -219,6 +222,13 @@ extension CacheService {
             incidents: locks?.incidents,
             calls: self.recentStorageCalls.merging(locks?.recentCalls ?? [:]) { $1 }
         )
+    }
+
+    /// Keeps the calls that a shutdown cancels from counting as failures in the reports.
+    func noteShutdown() {
+        (self.state.withLock { $0.otherLocks } ?? self.locks?.locks)?.noteShutdown()
+        self.storageCalls.noteShutdown()
+        for cache in self.caches { cache.calls.noteShutdown() }
     }
 }
 

@@ -28,7 +28,7 @@ extension AlertRule {
         advice: "The admin page shows all problems.",
         nextStep: "holdfast doctor --health",
         severity: .critical
-    )
+    ).ending(after: Self.storeDown.calm)
 
     /// A job, a process or a part of the caches has a problem that lasts, or a part cannot be checked.
     public static let healthProblem = AlertRule(
@@ -54,7 +54,7 @@ extension AlertRule {
         "A problem of health lasts ({kind}, {subject}).",
         advice: "The admin page shows all problems.",
         nextStep: "holdfast doctor --health"
-    )
+    ).ending(after: Self.storeDown.calm)
 
     /// At least three calls of a kind hang or have failed in a row, or a program has crashed as often, and that goes on.
     ///
@@ -69,7 +69,7 @@ extension AlertRule {
         "Calls keep failing or hanging, or a program keeps crashing ({kind}, {subject}).",
         advice: "The admin page shows all problems.",
         nextStep: "holdfast doctor --health"
-    )
+    ).ending(after: Self.storeDown.calm)
 
     private static let failures = MetricSelector("holdfast_health_failures")
 }

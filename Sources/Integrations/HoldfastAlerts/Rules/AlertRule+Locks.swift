@@ -230,7 +230,7 @@ extension AlertRule {
     }
 
     /// The rule with another time for which the condition must be over.
-    private func ending(after calm: Duration) -> AlertRule {
+    func ending(after calm: Duration) -> AlertRule {
         var rule = self
         rule.calm = calm
         return rule

@@ -77,6 +77,13 @@ package final class CallMonitor: Sendable {
         error is CancellationError ? .left : self.classify(error)
     }
 
+    /// Notes that the process shuts down, which is then taken for the reason why callers leave, or have just left.
+    package func noteShutdown() {
+        self.state.withLock { state in
+            for index in state.tables.indices { state.tables[index].forgetDepartures() }
+        }
+    }
+
     /// Returns the number of all failures of a kind.
     package func failures(of kind: CallKind) -> Int64 { self.state.withLock { $0.tables[kind.rawValue].failed } }
 

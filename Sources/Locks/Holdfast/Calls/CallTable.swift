@@ -35,6 +35,7 @@ struct CallTable: Sendable {
     private var locks: [Resource: OutcomeCounter] = [:]
     private var open: [UInt64: Call] = [:]
     private var queues: [Resource?: QueueHistory] = [:]
+    private var countsDepartures = true
     /// The number of all failures.
     private(set) var failed: Int64 = 0
 
@@ -59,6 +60,7 @@ struct CallTable: Sendable {
             if now - call.start >= Self.second { self.noteTurn(of: call, at: now) }
             return false
         case .left:
+            guard self.countsDepartures else { return false }
             let isLate = now - call.start >= self.limit
             var hasFailed = false
             self.changeCounters(of: call, at: now) {
@@ -70,6 +72,13 @@ struct CallTable: Sendable {
         }
         self.failed += 1
         return true
+    }
+
+    /// Stops counting callers who have left as failures, also those of the past.
+    mutating func forgetDepartures() {
+        self.countsDepartures = false
+        self.all.forgetDepartures()
+        for lock in self.locks.keys { self.locks[lock]?.forgetDepartures() }
     }
 
     /// Returns the open calls and the recent failures.

@@ -32,6 +32,9 @@ extension LockService {
     /// The kinds of calls that are open or have failed lately, by the names of ``CallKind``.
     package var recentCalls: [String: RecentCalls] { self.engine.calls.recent }
 
+    /// Stops counting callers who leave as failures; see ``CallMonitor/noteShutdown()``.
+    package func noteShutdown() { self.engine.calls.noteShutdown() }
+
     /// The process, as `program[pid]@host`.
     package var processName: String { self.engine.identity.name }
 }

@@ -9,11 +9,14 @@ struct OutcomeCounter: Sendable {
     private struct Counts: Sendable {
         var succeeded = 0
         var failed = 0
+        /// Those of the failures that are errors, and not callers who have left.
+        var errors = 0
     }
 
     /// What has happened since the last success.
     private struct Streak: Sendable {
         var failed = 0
+        var errors = 0
         var waitedInVain: Int64 = 0
     }
 
@@ -31,6 +34,7 @@ struct OutcomeCounter: Sendable {
     private var firstFailure: Int64 = 0
     private var error: String?
     private var isTransient = false
+    private var lastError: (text: String, isTransient: Bool, time: Int64)?
     /// When a call last failed or was left.
     private(set) var lastFailure: Int64 = 0
 
@@ -47,6 +51,9 @@ struct OutcomeCounter: Sendable {
         self.extendStreak(at: now)
         self.countFailure(error, isTransient: isTransient)
         self.repeated += 1
+        self.present.errors += 1
+        self.streak?.errors += 1
+        self.lastError = (error, isTransient, now)
     }
 
     /// Notes that a caller has left a call, and returns whether that counts as a failure.
@@ -59,6 +66,18 @@ struct OutcomeCounter: Sendable {
         guard isLate || self.streak?.waitedInVain ?? 0 >= Self.window else { return false }
         self.countFailure(CallOutcome.errorOfDeparture, isTransient: false)
         return true
+    }
+
+    /// Makes the counts those of the errors alone, as if no caller had left.
+    mutating func forgetDepartures() {
+        self.present.failed = self.present.errors
+        self.previous.failed = self.previous.errors
+        let errors = self.streak?.errors ?? 0
+        self.streak = errors > 0 ? Streak(failed: errors, errors: errors) : nil
+        guard let last = self.lastError else { return }
+        self.error = last.text
+        self.isTransient = last.isTransient
+        self.lastFailure = last.time
     }
 
     /// Returns the facts; none if the last call has succeeded, and no call has failed lately.

@@ -66,6 +66,11 @@ extension LockService {
         try result.get()
     }
 
+    /// Returns where the locks are; `nil` in memory, and for a store of the user's own.
+    package func storeIdentity() async -> LockStoreIdentity? {
+        await (self.store as? any IdentifiableStore)?.identity()
+    }
+
     /// Returns whether ``probe(within:)`` would create or change tables.
     package func probeWouldInstall() async -> Bool {
         await (self.engine.store as? any InstallingStore)?.awaitsInstallation() ?? false

@@ -42,11 +42,11 @@ public final class SlowOperationLog: StoreCallObserver {
     /// Creates a log.
     ///
     /// - Parameters:
-    ///   - path: The file, or `nil` for `~/.local/state/holdfast/slow.log`. Its directory is created if its parent
-    ///     exists.
+    ///   - path: The file, or `nil` for `~/.local/state/holdfast/slow.log`. Missing directories are created.
     ///   - threshold: The shortest duration that is recorded. The default is 100 ms.
     ///   - store: The name of the store, as in `service.capabilities.name`.
-    /// - Throws: ``LockError`` with code ``LockError/Code/invalidArgument`` if there is no path and `HOME` is not set.
+    /// - Throws: ``LockError`` with code ``LockError/Code/invalidArgument`` if there is no path and `HOME` is not set,
+    ///   or if the file cannot be written.
     public init(path: String? = nil, threshold: Duration = .milliseconds(100), store: String) throws(LockError) {
         guard let path = path ?? Self.defaultPath else {
             throw LockError(.invalidArgument, "HOME is not set, so the log of slow operations needs a path")
@@ -55,6 +55,9 @@ public final class SlowOperationLog: StoreCallObserver {
         self.threshold = threshold
         self.store = store
         self.process = ProcessIdentity.current(instance: 0).name
+        do { try self.append(Data()) } catch {
+            throw LockError(.invalidArgument, "the log of slow operations cannot be written: \(error)")
+        }
     }
 
     /// `~/.local/state/holdfast/slow.log`; `nil` if `HOME` is not an absolute path.
@@ -119,20 +122,22 @@ public final class SlowOperationLog: StoreCallObserver {
 
     /// Writes the operations that wait.
     ///
-    /// There is nobody to tell if the file cannot be written; the operations are dropped then.
+    /// There is nobody to tell if the file cannot be written any more; the operations are dropped then.
     private func write() {
         let operations = self.waiting.withLock { waiting in
             defer { waiting = [] }
             return waiting
         }
         let lines = operations.compactMap { try? $0.line() }.reduce(Data(), +)
-        let directory = String(self.path.prefix(upTo: self.path.lastIndex(of: "/") ?? self.path.startIndex))
-        FileOwnership(for: directory)?.create(directory, isDirectory: true)
-        mkdir(directory, 0o700)
         try? self.append(lines)
     }
 
     private func append(_ lines: Data) throws(FileError) {
+        for slash in self.path.indices.dropFirst() where self.path[slash] == "/" {
+            let directory = String(self.path[..<slash])
+            FileOwnership(for: directory)?.create(directory, isDirectory: true)
+            mkdir(directory, 0o700)
+        }
         let flags = O_WRONLY | O_APPEND | O_CREAT
         let ownership = FileOwnership(for: self.path)
         ownership?.create(self.path)

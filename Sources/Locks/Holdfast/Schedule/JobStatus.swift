@@ -95,7 +95,12 @@ package struct JobStatus: Sendable, Hashable {
         let grace = Double(MissedRuns.skip.reach)
         guard self.isInProgress, self.record.run?.time == self.record.due, self.record.atMost == nil, self.pause == nil
         else { return self.lateness > grace }
-        return self.lateness > 3600 || self.record.next.map { self.now > Double($0) + grace } == true
+        return self.lateness > 3600 || self.hasMissedNextTime
+    }
+
+    /// Whether the next time of the schedule has passed a minute ago, outside of a pause.
+    package var hasMissedNextTime: Bool {
+        self.pause == nil && self.record.next.map { self.now > Double($0) + Double(MissedRuns.skip.reach) } == true
     }
 }
 

@@ -26,11 +26,11 @@ public struct ScheduleOptions: Sendable, Hashable {
     ///
     /// It doubles with each further one, up to an hour.
     public var retryDelay: Duration = .seconds(30)
-    /// How long a run may go on at a shutdown before it is cancelled, at most 24 hours.
+    /// How long a run may go on at a shutdown before it is cancelled; 10 s by default, and at most 24 hours.
     ///
-    /// It applies to the shutdown of a `HoldfastService`. With a grace period, `runScheduled` also returns at the graceful
+    /// It applies to the shutdown of a `HoldfastService`. Unless it is zero, `runScheduled` also returns at the graceful
     /// shutdown of its service group. The cancellation of its task always cancels the run at once.
-    public var gracePeriod: Duration = .zero
+    public var gracePeriod: Duration = .seconds(10)
     /// How long after its time a run may still begin, from 1 s to 366 days; `nil` for what ``missed`` says.
     ///
     /// Of several missed times, only the last one runs. A job that the store has never known owes no time from before its
@@ -77,7 +77,7 @@ public struct ScheduleOptions: Sendable, Hashable {
         atMost: Duration? = nil,
         retries: Int = 0,
         retryDelay: Duration = .seconds(30),
-        gracePeriod: Duration = .zero
+        gracePeriod: Duration = .seconds(10)
     ) {
         self.init(missed: .skip, atMost: atMost)
         self.missedWindow = missedWindow

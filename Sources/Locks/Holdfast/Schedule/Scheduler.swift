@@ -91,7 +91,9 @@ final class Scheduler: Sendable {
     private func awaitEndOfGracePeriod() async {
         _ = await self.background.stopRequest.wait()
         guard self.isWorking.load(ordering: .sequentiallyConsistent) else { return }
-        try? await self.job.sleep(for: self.job.options.gracePeriod)
+        // A second request ends it early.
+        let clock = self.engine.clock
+        _ = await self.background.stopRequest.wait(until: clock.now + self.job.options.gracePeriod, on: clock)
     }
 
     private func loop() async throws {

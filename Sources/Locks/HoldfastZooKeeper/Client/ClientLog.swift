@@ -95,7 +95,7 @@ final class ClientLog: Sendable {
         let reason = self.failures.withLock { failures in ports.lazy.compactMap { failures[$0] }.first }
         guard reason == Self.endOfStream else { return reason }
         return
-            "the server closed the connection, as it does without a majority, or after a restore until this session ends"
+            "the server closed the connection, as it does without a majority, beyond maxClientCnxns, or after a restore until this session ends"
     }
 
     /// Returns whether a server at one of some ports has accepted the last connection, and then closed it.

@@ -520,7 +520,7 @@ final class Session: Sendable {
             return state.hasCheckedForTLS
         }
         guard isDue else { return }
-        TLSProbe.findServer(among: self.settings.servers) { [weak self] server in
+        ServerProbe.findTLSServer(among: self.settings.servers) { [weak self] server in
             let problem = "\(server) expects TLS, which needs a proxy such as stunnel; see Docs/Stores/ZooKeeper.md"
             self?.state.withLock { if !$0.wasConnected { $0.lastProblem = problem } }
         }

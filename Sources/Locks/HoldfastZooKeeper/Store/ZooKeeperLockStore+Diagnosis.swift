@@ -17,7 +17,7 @@ extension ZooKeeperLockStore: DiagnosableStore {
         do {
             let context = try await self.connect()
             return [
-                Finding(name: "ensemble", value: self.configuration.description), try await self.roundTrip(in: context),
+                await self.ensemble(), try await self.roundTrip(in: context),
                 self.sessionTimeout(in: context), try await self.root(in: context), self.access(),
                 Finding(name: "layout", value: self.configuration.layout.rawValue), await self.deadlocks(in: context),
             ]
@@ -32,6 +32,28 @@ extension ZooKeeperLockStore: DiagnosableStore {
                 )
             ]
         }
+    }
+
+    /// Names the servers that do not serve, while one that has the session does.
+    private func ensemble() async -> Finding {
+        let servers = self.configuration.servers
+        let dead = await withTaskGroup(of: [String].self) { group in
+            for server in servers where servers.count > 1 {
+                group.addTask { await ServerProbe.isServing(server) ? [] : [server] }
+            }
+            return await group.reduce([], +).sorted()
+        }
+        // If none answers, something in between does not pass the question on.
+        guard !dead.isEmpty, dead.count < servers.count else {
+            return Finding(name: "ensemble", value: self.configuration.description)
+        }
+        return Finding(
+            name: "ensemble",
+            value:
+                "\(servers.count - dead.count) of \(servers.count) servers work, and not \(dead.joined(separator: ", "))",
+            severity: .warning,
+            advice: "bring the others back, because all locks stop without a majority"
+        )
     }
 
     private func roundTrip(in context: CallContext) async throws -> Finding {

@@ -45,6 +45,15 @@ package struct HealthProblem: Sendable, Hashable {
             }
         }
 
+        /// The server during whose outage every problem of this kind is to be expected.
+        fileprivate var cause: Cause? {
+            switch self {
+            case .lockLost, .renewalsUnanswered, .requestsFail, .jobOverdue: .store
+            case .tierDown, .busSilent, .processSilent: .tier
+            default: nil
+            }
+        }
+
         fileprivate var status: HealthVerdict.Status {
             if self == .unchecked || self == .checking { return .unknown }
             if self == .storeUnsafe { return .critical }
@@ -73,6 +82,21 @@ package struct HealthProblem: Sendable, Hashable {
         }
     }
 
+    /// A server whose outage explains other problems.
+    package enum Cause: Sendable, CaseIterable {
+        case store, tier
+
+        /// Finds the server whose outage makes calls throw an error, by the error's type and code.
+        init?(ofError error: String?) {
+            switch error {
+            case "CacheError(tierUnavailable)", "CacheError(tierRefused)": self = .tier
+            case "CacheError(lockUnavailable)": self = .store
+            case let error? where error.hasPrefix("LockError("): self = .store
+            default: return nil
+            }
+        }
+    }
+
     /// What is wrong.
     package let kind: Kind
     /// How bad it is.
@@ -82,9 +106,11 @@ package struct HealthProblem: Sendable, Hashable {
     /// What was observed; it contains names and messages that are not escaped.
     package let summary: String
     /// What to do.
-    package let nextStep: String
+    package var nextStep: String
     /// How many failures in a row stand behind it, for the alerts; 0 if they have stopped, or a retry may mend it.
     package var failures = 1
+    /// The server whose outage would explain it, so that it then sends no alert of its own.
+    package var cause: Cause?
 
     init(_ kind: Kind, of subject: Subject, saying summary: String, next nextStep: String) {
         self.kind = kind
@@ -92,6 +118,8 @@ package struct HealthProblem: Sendable, Hashable {
         self.subject = subject
         self.summary = summary
         self.nextStep = nextStep
+        // Most often, the tier is in the store.
+        self.cause = kind == .tierDown && subject == .tier ? .store : kind.cause
     }
 
     /// The problem for scripts and the page.

@@ -29,7 +29,8 @@ extension HealthVerdict {
                 of: locks.count == 1 ? .lock(locks[0]) : .process(first),
                 saying: "\(Self.title(of: kind)) \(symptoms.summary)" + (locks.first.map { ", as for '\($0)'" } ?? ""),
                 next: "read the log of \(first)",
-                failures: symptoms.failures(of: CallKind(name: kind))
+                failures: symptoms.failures(of: CallKind(name: kind)),
+                cause: symptoms.cause(of: CallKind(name: kind))
             )
         }
     }
@@ -62,7 +63,8 @@ extension HealthVerdict {
                 of: .cache(cache),
                 saying: "\(Self.title(of: name)) of the cache '\(cache)' \(symptoms.summary)",
                 next: next,
-                failures: failures
+                failures: failures,
+                cause: symptoms.cause(of: kind)
             )
         }
     }

@@ -99,5 +99,10 @@ extension HealthVerdict {
 
 extension JobStatus {
     /// Whether a time after that of the last run has been missed.
-    fileprivate var hasCostLaterTime: Bool { self.openTimes.contains { $0.time > self.record.run?.time ?? .min } }
+    ///
+    /// On a store without a clock, an operator lists such a time as open only ten minutes later.
+    fileprivate var hasCostLaterTime: Bool {
+        let last = self.record.run?.time ?? .min
+        return self.openTimes.contains { $0.time > last } || self.hasMissedNextTime && self.record.next ?? .min > last
+    }
 }

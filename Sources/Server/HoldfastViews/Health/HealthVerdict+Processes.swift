@@ -9,6 +9,12 @@ import HoldfastSupport
 extension HealthVerdict {
     typealias User = (process: ProcessReport, cache: ProcessReport.CacheState)
 
+    /// The parts of a cache service that fail while a server is down; the change feed often reads the store's database.
+    private static let causes: [String: HealthProblem.Cause] = [
+        CachePart.locks.description: .store, CachePart.feed.description: .store,
+        CachePart.invalidation.description: .tier, CachePart.reports.description: .tier,
+    ]
+
     mutating func addTierOutage(_ reason: String) {
         let next = "check the server of the caches; meanwhile each process loads for itself"
         self.add(.tierDown, of: .tier, saying: "The shared tier does not work: \(reason)", next: next)
@@ -118,13 +124,27 @@ extension HealthVerdict {
                 case CachePart.reports.description: (.partFailing, "has failed to answer operators")
                 default: (.partFailing, "has a problem with: \(part)")
                 }
-            self.add(kind, of: .process(name), saying: "\(name) \(text)", next: next)
+            self.add(kind, of: .process(name), saying: "\(name) \(text)", next: next, cause: Self.causes[part])
         }
-        let requestsFail = process.calls?[CallKind.acquisition.name]?.isFailing == true
+        self.judgeIncidents(of: process)
+        if process.omitted > 0 {
+            let summary = "\(process.omitted) caches do not fit into the report of \(name)"
+            self.add(.unchecked, of: .process(name), saying: summary, next: "look at the metrics of that process")
+        }
+    }
+
+    /// Adds a problem for each kind of incident; one pause of a process costs all its locks, and is one cause.
+    private mutating func judgeIncidents(of process: ProcessReport) {
+        var locks: [LockIncident: [String]] = [:]
         for (key, lock) in (process.incidents ?? [:]).sorted(by: { $0.key < $1.key }) {
-            guard let incident = LockIncident(rawValue: String(key.prefix { $0 != " " })),
-                incident != .requestFailed || !requestsFail
-            else { continue }
+            guard let incident = LockIncident(rawValue: String(key.prefix { $0 != " " })) else { continue }
+            locks[incident, default: []].append(lock)
+        }
+        if process.calls?[CallKind.acquisition.name]?.isFailing == true { locks[.requestFailed] = nil }
+        let outlived = locks[.outlived] ?? []
+        locks[.lost]?.removeAll(where: outlived.contains)
+        for incident in LockIncident.allCases {
+            guard let names = locks[incident], let first = names.first else { continue }
             let (kind, text): (HealthProblem.Kind, String) =
                 switch incident {
                 case .lost: (.lockLost, "has lost")
@@ -133,11 +153,12 @@ extension HealthVerdict {
                 case .renewalUnanswered: (.renewalsUnanswered, "got no answer to a renewal of")
                 case .requestFailed: (.requestsFail, "got an error of the store for")
                 }
-            self.add(kind, of: .lock(lock), saying: "\(name) \(text) '\(lock)' in the last minute", next: next)
-        }
-        if process.omitted > 0 {
-            let summary = "\(process.omitted) caches do not fit into the report of \(name)"
-            self.add(.unchecked, of: .process(name), saying: summary, next: "look at the metrics of that process")
+            self.add(
+                kind,
+                of: names.count == 1 ? .lock(first) : .process(process.name),
+                saying: "\(process.name) \(text) \(names.map { "'\($0)'" }.joined(separator: ", ")) in the last minute",
+                next: "read the log of \(process.name)"
+            )
         }
     }
 

@@ -99,9 +99,25 @@ package struct HealthVerdict: Sendable {
         for job in seen.jobs?.value ?? [] { self.judge(job) }
         if let caches = seen.caches?.value { self.judge(caches) }
         self.judge(reports)
+        self.judgeLockStores(of: seen.caches?.value?.processes ?? [])
         self.add(seen.alerts)
         self.problems = HealthProblem.Kind.allCases.flatMap { kind in self.problems.filter { $0.kind == kind } }
             .sorted { $0.status > $1.status }
+        for cause in self.outages {
+            for index in self.problems.indices
+            where self.problems[index].cause == cause && self.problems[index].subject != .tier {
+                self.problems[index].nextStep = "first bring the \(cause) back, whose outage explains this"
+            }
+        }
+    }
+
+    /// The servers that the observer itself has found down.
+    var outages: [HealthProblem.Cause] {
+        HealthProblem.Cause.allCases.filter { cause in
+            self.problems.contains {
+                cause == .store ? $0.kind == .storeDown : $0.kind == .tierDown && $0.subject == .tier
+            }
+        }
     }
 
     mutating func add(
@@ -109,10 +125,12 @@ package struct HealthVerdict: Sendable {
         of subject: HealthProblem.Subject,
         saying summary: String,
         next: String,
-        failures: Int = 1
+        failures: Int = 1,
+        cause: HealthProblem.Cause? = nil
     ) {
         var problem = HealthProblem(kind, of: subject, saying: summary, next: next)
         problem.failures = failures
+        if let cause { problem.cause = cause }
         self.add(problem)
     }
 

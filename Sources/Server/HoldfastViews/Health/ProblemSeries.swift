@@ -7,7 +7,7 @@ import HoldfastCache
 /// Turns verdicts into the series that the alerts on health evaluate: one for each kind of problem and its subject.
 ///
 /// The series of a problem that has ended stays at 0 for a while, because an alert does not end on missing data.
-/// A pure value.
+/// The symptoms of an outage count no failures, also for the minute in which processes still report them. A pure value.
 package struct ProblemSeries: Sendable {
     private struct Key: Hashable {
         let kind: HealthProblem.Kind
@@ -23,12 +23,31 @@ package struct ProblemSeries: Sendable {
         }
     }
 
-    /// Twice the time after which an alert ends.
+    /// The last outage of a server.
+    private struct Outage {
+        let start: ContinuousClock.Instant
+        var lastSeen: ContinuousClock.Instant
+        var isOver = false
+        /// Whether it began shortly after another one.
+        let isRelapse: Bool
+
+        /// Whether the problems that it explains are left to its own alert.
+        ///
+        /// A server that fails briefly again and again has no such alert, so its symptoms have to send one.
+        func coversSymptoms(at now: ContinuousClock.Instant) -> Bool {
+            let hasAlert = self.start.duration(to: self.lastSeen) >= AlertRule.storeDown.duration
+            return hasAlert ? now < self.lastSeen + CallRules.memory : !self.isOver && !self.isRelapse
+        }
+    }
+
+    /// Longer than an alert takes to end.
     private static let memory: Duration = .seconds(600)
     /// The most series of one kind.
     private static let capacity = 100
 
     private var last: [Key: (problem: HealthProblem, seenAt: ContinuousClock.Instant)] = [:]
+
+    private var outages: [HealthProblem.Cause: Outage] = [:]
 
     /// Creates a value without series.
     package init() {}
@@ -41,8 +60,10 @@ package struct ProblemSeries: Sendable {
             self.last[key]?.problem.failures = 0
             counts[key.kind, default: 0] += 1
         }
+        self.noteOutages(verdict.outages, at: now)
         let present = Set(verdict.problems.map(Key.init(of:)))
-        for problem in verdict.problems where problem.kind != .checking {
+        for var problem in verdict.problems where problem.kind != .checking {
+            if problem.cause.flatMap({ self.outages[$0] })?.coversSymptoms(at: now) == true { problem.failures = 0 }
             let key = Key(of: problem)
             if self.last[key]?.seenAt == now {
                 self.last[key]?.problem.failures += problem.failures
@@ -54,6 +75,20 @@ package struct ProblemSeries: Sendable {
             } else if let ended = self.last.keys.first(where: { $0.kind == key.kind && !present.contains($0) }) {
                 self.last[ended] = nil
                 self.last[key] = (problem, now)
+            }
+        }
+    }
+
+    private mutating func noteOutages(_ down: [HealthProblem.Cause], at now: ContinuousClock.Instant) {
+        for cause in HealthProblem.Cause.allCases {
+            let last = self.outages[cause]
+            if !down.contains(cause) {
+                self.outages[cause]?.isOver = true
+            } else if last?.isOver == false {
+                self.outages[cause]?.lastSeen = now
+            } else {
+                let isRelapse = last.map { now < $0.lastSeen + CallRules.memory } ?? false
+                self.outages[cause] = Outage(start: now, lastSeen: now, isRelapse: isRelapse)
             }
         }
     }

@@ -64,6 +64,17 @@ extension [Symptom] {
         return self.filter(\.fails).reduce(hanging.values.max() ?? 0) { $0 + $1.calls.failuresInARow }
     }
 
+    /// Returns the server whose outage would explain all of the symptoms; the code of a user has causes of its own.
+    func cause(of kind: CallKind?) -> HealthProblem.Cause? {
+        switch kind {
+        case .acquisition, .background, .rateLimit: return .store
+        case .storage, .change: return .tier
+        case .leader, .read, .load, .write, .writeBehind, nil:
+            let causes = Set(self.map { HealthProblem.Cause(ofError: $0.calls.error) })
+            return causes.count == 1 ? causes.first.flatMap(\.self) : nil
+        }
+    }
+
     /// What the calls do, as the rest of a sentence.
     var summary: String {
         let names = Set(self.map(\.process))

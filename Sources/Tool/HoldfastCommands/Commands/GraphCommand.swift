@@ -58,7 +58,7 @@ package struct GraphCommand: AsyncParsableCommand {
         let view = WaitGraphView(statuses)
         switch self.format {
         case .text:
-            if statuses.isEmpty { Output.note("no locks are held in \(try self.storage.name())") }
+            if statuses.isEmpty { Output.note(try self.storage.absence(ofLocksMatching: self.pattern)) }
             for line in view.lines(style: TerminalStyle.forOutput()) { try Output.line(line) }
         case .dot: try Output.line(view.dot)
         case .mermaid: try Output.line(view.mermaid)

@@ -3,7 +3,7 @@
 /// Commands that others have under a name of their own.
 package enum UnknownCommand {
     private static let names = [
-        "lock": "run", "exec": "run", "unlock": "release", "list": "ls", "status": "show", "info": "show",
+        "lock": "run", "exec": "run", "unlock": "revoke", "list": "ls", "status": "show", "info": "show",
         "get": "cache get", "set": "cache set", "kill": "revoke", "steal": "revoke --force", "break": "revoke --force",
         "monitor": "watch", "check": "doctor", "leader": "elect",
     ]

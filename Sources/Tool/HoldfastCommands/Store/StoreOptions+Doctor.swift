@@ -26,6 +26,10 @@ extension StoreOptions {
                 notes += await QuorumTable.diagnose(shards)
             }
             found = try await doctor.checkLocks(in: store, caches: caches, after: own, adding: notes)
+            // The processes still report to a second store while the first one is down.
+            if second != nil, !found.findings.contains(where: { $0.name == "health" }) {
+                found.findings = await doctor.judge(locks: nil, caches: caches, after: found.findings).findings
+            }
         } else {
             found = await doctor.judge(locks: nil, caches: caches, after: own)
         }

@@ -104,6 +104,23 @@ struct ServiceJobTests {
         }
     }
 
+    @Test(
+        "By default a run may finish for 10 s; one that returns after its cancellation has not succeeded",
+        arguments: [9, 14, 600]
+    )
+    func defaultGracePeriod(seconds: Int) throws {
+        try Simulation(seed: 1).run(for: .seconds(3600)) { world in
+            let holdfast = try HoldfastService(url: "memory:", clock: world.clock)
+            let query = Task.simulated { try await world.clock.sleep(for: .seconds(seconds)) }
+            try holdfast.schedule("job", .interval(.seconds(3600)), missed: .runLast) { _ in try await query.value }
+            try await withHoldfast(holdfast) { _ in await world.clock.elapse(.seconds(1)) }
+            #expect(try await holdfast.locks.jobs().map { $0.state == "succeeded" } == [seconds < 10])
+            #expect(world.clock.elapsed < .seconds(28))
+            query.cancel()
+            _ = await query.result
+        }
+    }
+
     @Test("A test runs a fenced job now, and lets a month pass")
     func runNow() async throws {
         try await withHoldfast(url: "memory:", clock: self.clock) { holdfast in

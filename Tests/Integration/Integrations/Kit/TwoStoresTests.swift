@@ -49,6 +49,20 @@ struct TwoStoresTests {
         #expect(error?.message.hasPrefix("the second URL") == true)
     }
 
+    @Test func `two lock stores of one kind are told apart by their servers`() async throws {
+        let servers = try await [RedisServer(), RedisServer()]
+        defer { for server in servers { server.kill() } }
+        let caches = try await RedisSandbox().url()
+        try await withHoldfast(url: servers[0].url, cachesURL: caches) { first in
+            try await withHoldfast(url: servers[1].url, cachesURL: caches) { second in
+                try await eventually {
+                    guard let one = await first.locks.storeIdentity() else { return false }
+                    return await second.locks.storeIdentity()?.differs(from: one) == true
+                }
+            }
+        }
+    }
+
     @Test(arguments: [true, false])
     func `a tier without a lock service lets one process load a key`(isRedis: Bool) async throws {
         let url = try await RedisSandbox().url()

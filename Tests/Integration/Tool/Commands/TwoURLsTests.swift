@@ -2,6 +2,7 @@
 
 import CommandTestSupport
 import HoldfastCommands
+import HoldfastCore
 import HoldfastKit
 import HoldfastTestSupport
 import HoldfastTesting
@@ -15,6 +16,10 @@ struct TwoURLsTests {
 
     private func run(_ arguments: String..., variables: [String: String] = [:]) async throws -> HoldfastProcess.Result {
         try await HoldfastProcess.run(arguments, in: self.directory, variables: variables)
+    }
+
+    private func zooKeeperURL(alsoNaming others: String = "") async throws -> String {
+        "\(try await SharedServers.zooKeeper.value.url)\(others)/\(SharedServers.uniqueName())?tick=200ms"
     }
 
     @Test(arguments: [TestStore.redis, .postgres])
@@ -31,7 +36,8 @@ struct TwoURLsTests {
             _ = try await pages.value(for: "a/b") {
                 let list = try await self.run("ls", "--store", url)
                 #expect(list.output.contains(lock), "\(list.errors)")
-                #expect(try await self.run("ls", "invoices/*", "--store", url).output.isEmpty)
+                let none = try await self.run("ls", "invoices/*", "--store", url)
+                #expect(none.output.isEmpty && none.errors.contains("that match 'invoices/*'"), "\(none.errors)")
                 let why = try await self.run("why", lock, "--store", url)
                 #expect(why.output.contains("loads this key for all"), "\(why.output)\(why.errors)")
                 return 1
@@ -41,7 +47,7 @@ struct TwoURLsTests {
     }
 
     @Test func `doctor, top and cache see ZooKeeper and Redis together`() async throws {
-        let locks = "\(try await SharedServers.zooKeeper.value.url)/\(SharedServers.uniqueName())?tick=200ms"
+        let locks = try await self.zooKeeperURL()
         let caches = try await TestStore.redis.url(in: self.directory)
         let both = ["HOLDFAST_STORE": locks, "HOLDFAST_CACHES_STORE": caches]
         #expect(try await self.run("cache", "set", "prices", "tea", "3", variables: both).status == 0)
@@ -64,6 +70,33 @@ struct TwoURLsTests {
         )
         #expect(down.status == 69)
         withExtendedLifetime(closed) {}
+    }
+
+    @Test func `doctor names a dead server of an ensemble`() async throws {
+        let closed = try ReservedPort()
+        let dead = "127.0.0.1:\(closed.number)"
+        let doctor = try await self.run("doctor", "--store", self.zooKeeperURL(alsoNaming: ",\(dead)"))
+        #expect(doctor.output.contains("1 of 2 servers work, and not \(dead)"), "\(doctor.output)")
+        withExtendedLifetime(closed) {}
+    }
+
+    @Test(arguments: [TestStore.redis, .postgres, nil])
+    func `a lock store is the same under two spellings, and differs from another one`(store: TestStore?) async throws {
+        func identity(of url: String) async throws -> LockStoreIdentity {
+            try await withLockService(store: StoreFactory.make(StoreURL(url))) { locks in
+                try await locks.withLock("connected") { _ in }
+                return try #require(await locks.storeIdentity())
+            }
+        }
+        func newURL() async throws -> String {
+            if let store { return try await store.url(in: self.directory) }
+            return try await self.zooKeeperURL()
+        }
+        let url = try await newURL()
+        let one = try await identity(of: url)
+        let respelled = try await identity(of: url.replacing("127.0.0.1", with: "localhost"))
+        #expect(respelled != one && !respelled.differs(from: one))
+        #expect(try await identity(of: newURL()).differs(from: one))
     }
 
     @Test func `the variable of the caches does not count beside --store, and a file can name both`() async throws {

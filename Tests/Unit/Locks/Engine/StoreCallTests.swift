@@ -41,7 +41,7 @@ struct StoreCallTests {
     func slowOperations() async throws {
         let directory = try TemporaryDirectory.make(prefix: "holdfast-slow-")
         defer { TemporaryDirectory.remove(directory) }
-        let path = "\(directory)/state/slow.log"
+        let path = "\(directory)/.local/state/holdfast/slow.log"
         let log = try SlowOperationLog(path: path, threshold: .milliseconds(100), store: "redis")
         func call(_ milliseconds: Int, _ error: LockError? = nil) -> StoreCall {
             StoreCall(operation: .acquire, resource: "a/b", duration: .milliseconds(milliseconds), error: error)
@@ -54,6 +54,12 @@ struct StoreCallTests {
         #expect(operations.allSatisfy { $0.target == "redis" && $0.operation == "acquire" && $0.name == "a/b" })
         #expect(operations.last?.error?.contains("no \"reply\"\n") == true)
         #expect(operations.first?.error == nil)
+    }
+
+    @Test("A file that cannot be written is an error at the start")
+    func unwritable() {
+        let error = #expect(throws: LockError.self) { try SlowOperationLog(path: "/dev/null/slow.log", store: "redis") }
+        #expect(error?.message.contains("/dev/null/slow.log") == true)
     }
 
     @Test("The file is replaced when it is large, and the one before is kept")

@@ -27,7 +27,7 @@ struct MistypedTests {
 
     @Test
     func `a command of another tool leads to ours`() {
-        #expect(UnknownCommand.hint(for: "unlock") == "use holdfast release")
+        #expect(UnknownCommand.hint(for: "unlock") == "use holdfast revoke")
         #expect(UnknownCommand.hint(for: "nightly") == "see holdfast --help")
         for word in ["run", "ls", "cache", "help", "--version"] { #expect(UnknownCommand.hint(for: word) == nil) }
     }

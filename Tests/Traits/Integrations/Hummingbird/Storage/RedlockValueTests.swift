@@ -8,6 +8,8 @@ import HoldfastKit
 import HoldfastTestSupport
 import HoldfastTesting
 import Hummingbird
+import InMemoryLogging
+import Logging
 import RedisTestSupport
 import Testing
 import WebTestSupport
@@ -21,9 +23,12 @@ struct RedlockValueTests {
         self.servers = try await [RedisServer(), RedisServer(), RedisServer()].sorted { $0.url < $1.url }
     }
 
+    private func url(of servers: [RedisServer]) -> String {
+        "redis://\(servers.map { "127.0.0.1:\($0.port)" }.joined(separator: ","))?guard=off&timeout=2s"
+    }
+
     private func service(on servers: [RedisServer]? = nil) throws -> HoldfastService {
-        let addresses = (servers ?? self.servers).map { "127.0.0.1:\($0.port)" }
-        return try HoldfastService(url: "redis://\(addresses.joined(separator: ","))?guard=off&timeout=2s")
+        try HoldfastService(url: self.url(of: servers ?? self.servers))
     }
 
     /// A driver that keeps each value on one shard, as Holdfast 0.4 does.
@@ -54,6 +59,13 @@ struct RedlockValueTests {
 
         for server in servers.prefix(2) { server.kill() }
         await #expect(throws: CacheError.self) { try await next.take("1") }
+    }
+
+    @Test func `a service warns once that its sessions are on a Redlock, and names the way out`() throws {
+        let log = InMemoryLogHandler()
+        let service = try HoldfastService(url: self.url(of: self.servers), logger: Logger(label: "test") { _ in log })
+        for name in ["sessions", "payments"] { _ = try service.persistDriver(name) }
+        #expect(log.entries.map { $0.message.description.contains("cachesURL:") } == [true])
     }
 
     @Test func `one of many calls wins`() async throws {

@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import HoldfastCache
+import HoldfastCore
+
+extension HealthVerdict {
+    /// Finds running processes whose locks do not exclude each other, as during a deployment that changes the URL.
+    mutating func judgeLockStores(of processes: [ProcessReport]) {
+        var users: [LockStoreIdentity: [ProcessReport]] = [:]
+        for process in processes {
+            if let store = process.lockStore { users[store, default: []].append(process) }
+        }
+        let stores = users.sorted { $0.value[0].name < $1.value[0].name }
+        var found: [HealthProblem] = []
+        for (index, one) in stores.enumerated() {
+            for other in stores[(index + 1)...] where one.key.differs(from: other.key) {
+                let programs = Set(other.value.map(\.program))
+                let replica = one.value.first { programs.contains($0.program) }
+                let first = replica ?? one.value[0]
+                let second = other.value.first { $0.program == first.program } ?? other.value[0]
+                var problem = HealthProblem(
+                    .storeUnsafe,
+                    of: .store,
+                    saying: "\(first.name) and \(second.name) use different lock stores (\(one.key.kind) and "
+                        + "\(other.key.kind)), so their locks and jobs do not exclude each other",
+                    next:
+                        "stop the processes with the wrong URL; give unrelated applications a prefix= or schema= of their own for their caches"
+                )
+                // Different programs may share no lock.
+                if replica == nil {
+                    problem.status = .warning
+                    problem.failures = 0
+                }
+                found.append(problem)
+            }
+        }
+        if let worst = found.first(where: { $0.failures > 0 }) ?? found.first { self.add(worst) }
+    }
+}
