@@ -55,7 +55,7 @@ struct Settings: Sendable {
             case "DAYS" where goal == .soak: self.days = try Self.choice(value, among: self.days, for: name)
             case "PRESSURE" where goal == .soak:
                 self.pressures = try Self.choice(value, among: self.pressures, for: name)
-                if !value.isEmpty { self.days.removeAll { $0 == .faults } }
+                if !value.isEmpty { self.days.removeAll { $0 != .pressure } }
             case "WORK" where goal == .chaos && value == "random": self.workloads.removeAll { !$0.hasRandomFaults }
             case "WORK" where goal == .chaos: self.workloads = try Self.choice(value, among: self.workloads, for: name)
             case "FAULT" where goal == .chaos:
@@ -102,8 +102,11 @@ struct Settings: Sendable {
     }
 
     private mutating func chooseDays() throws {
-        if self.previous != nil { self.days.removeAll { $0 == .pressure } }
-        guard !self.days.isEmpty else { throw Failure("DAYS=faults and FROM have no day of pressure") }
+        if self.previous != nil { self.days.removeAll { $0 != .faults } }
+        if self.isShort { self.days.removeAll { $0 == .orderly } }
+        guard !self.days.isEmpty else {
+            throw Failure("PRESSURE needs the day of pressure, and FROM the days of faults")
+        }
     }
 
     /// The command that repeats the run of one store and its days, or of all.

@@ -13,7 +13,7 @@ enum Soak {
 
     /// The parts of a soak; each has servers, replicas and a column of its own.
     enum Days: String, CaseIterable, Sendable {
-        case faults, pressure
+        case faults, pressure, orderly
     }
 
     /// Runs the days, and prints the violations.
@@ -27,9 +27,11 @@ enum Soak {
         if settings.days.contains(.faults) {
             reports += try await self.live(.faults, on: settings.stores, settings: settings, programs: programs)
         }
-        // A day of pressure needs the machine for itself.
-        for store in settings.stores where settings.days.contains(.pressure) {
-            reports += try await self.live(.pressure, on: [store], settings: settings, programs: programs)
+        // The other days need the machine for themselves.
+        for days in settings.days where days != .faults {
+            for store in settings.stores {
+                reports += try await self.live(days, on: [store], settings: settings, programs: programs)
+            }
         }
         return Table(
             titles: [""] + reports.map(\.title),
@@ -57,6 +59,8 @@ enum Soak {
             // The stores take turns, so that one waits for its TTLs while the other has the processor.
             if days == .pressure {
                 for run in runs { try await run.dayOfPressure() }
+            } else if days == .orderly {
+                for run in runs { try await run.orderlyDay() }
             } else if settings.isShort {
                 for run in runs { try await run.shortDay() }
             } else if settings.previous != nil {

@@ -33,6 +33,11 @@ final class DistantRedis {
         ]
     }
 
+    /// A failover without a pause.
+    var handOver: ServerFault {
+        ServerFault(name: "the master hands over to a replica") { _, _ in try await self.failOver(in: .zero) }
+    }
+
     func settle() async throws { _ = try await self.masters.settle() }
 
     /// Returns the bytes of the keys, of which those count together that differ only in their cache and numbers.

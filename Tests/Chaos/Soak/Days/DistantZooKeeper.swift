@@ -21,6 +21,13 @@ struct DistantZooKeeper {
     var faultsOfLeader: [ServerFault] { self.faults(of: "the leader") }
     var faultsOfFollower: [ServerFault] { self.faults(of: "a follower") }
 
+    /// A leader that starts again at once.
+    var restartsOfLeader: [ServerFault] {
+        self.deployment.faults.filter { $0.name == "the leader is killed" }.map { fault in
+            ServerFault(name: "ZooKeeper: the leader restarts") { _, choice in try await fault.cause(.zero, choice) }
+        }
+    }
+
     /// Each fault lasts until the other servers have given up on that one.
     private func faults(of victim: String) -> [ServerFault] {
         self.deployment.faults.filter { $0.name.hasPrefix(victim) }.map { fault in

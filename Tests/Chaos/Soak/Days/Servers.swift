@@ -115,6 +115,12 @@ final class Servers {
         return redis.faults + (self.zookeeper?.faultsOfFollower ?? [])
     }
 
+    /// What an operator does to take a primary or a leader out of service; Redlock has neither.
+    var plannedFailovers: [ServerFault] {
+        guard let redis = self.redis else { return [self.postgres.switchover] }
+        return (self.zookeeper?.restartsOfLeader ?? []) + (redis.redlock == nil ? [redis.handOver] : [])
+    }
+
     /// Causes a fault in the tables that a number chooses, and returns the tables whose loads it makes fail.
     func cause(_ fault: SourceFault, for duration: Duration, choice: Int) async throws -> [Shop.Table] {
         let half = Shop.Table.allCases.pick(5, by: choice)

@@ -8,10 +8,11 @@ import Synchronization
 
 /// The days of the service on one store: a short one, a calm one with ten times its traffic, and one with incidents.
 ///
-/// The day of pressure, the upgrade and the short day each take the place of those.
+/// The day of pressure, the orderly day, the upgrade and the short day each take the place of those.
 final class ServiceRun {
     private enum Event {
         case deployment
+        case scaling
         case bulkImport
         case kill
         case freeze
@@ -23,7 +24,7 @@ final class ServiceRun {
         var seconds: Double {
             switch self {
             case .kill, .store: 9
-            case .deployment: 14
+            case .deployment, .scaling: 14
             case .bulkImport, .freeze, .source, .rollingRestart: 23
             }
         }
@@ -59,7 +60,11 @@ final class ServiceRun {
     var title: String {
         let names: [StoreKind: String] = [.postgres: "PostgreSQL", .redis: "Redis", .zookeeper: "ZooKeeper and Redis"]
         let store = names[self.store] ?? "Redlock"
-        return store + (self.days == .pressure ? " under pressure" : self.store == .postgres ? "" : ", 2 ms away")
+        switch self.days {
+        case .faults: return store + (self.store == .postgres ? "" : ", 2 ms away")
+        case .pressure: return "\(store) under pressure"
+        case .orderly: return "\(store) on an orderly day"
+        }
     }
 
     private var calmSeconds: Double { Double(self.settings.duration) / 5 }
@@ -123,6 +128,19 @@ final class ServiceRun {
             }
             try await self.cause(.deployment)
             try await day.run(plan, seed: self.random.next())
+        }
+    }
+
+    /// Has only what a team plans: deployments, fewer and more replicas, and a failover.
+    func orderlyDay() async throws {
+        let events = [.deployment, .scaling, .deployment] + self.servers.plannedFailovers.map(Event.store)
+        try await self.withTraffic(Traffic.Mix().divided(by: 4)) {
+            try await Task.sleep(for: .seconds(Judge.timeToNotice))
+            for event in events + [.deployment] {
+                try await Task.sleep(for: self.random.duration(in: .seconds(4) ... .seconds(9)))
+                try await self.cause(event)
+            }
+            try await Task.sleep(for: .seconds(Shop.lease + 5))
         }
     }
 
@@ -206,6 +224,7 @@ final class ServiceRun {
         for number in 0..<Fleet.size { try await self.fleet.stop(number) }
         var history = self.fleet.history.withLock { $0 }
         history.isTimed = !self.settings.isShort
+        history.isOrderly = self.days == .orderly
         history.isOnPostgres = self.servers.hasLocksInDatabase
         history.time = history.time.lowerBound...end
         history.verdicts.removeAll { $0.time > end }
@@ -248,6 +267,15 @@ final class ServiceRun {
             try await self.record("release \(self.release) is deployed, with \(news)") {
                 for number in 0..<Fleet.size {
                     try await self.fleet.stop(number)
+                    try await self.fleet.start(number, release: self.release, on: self.servers)
+                }
+                return .start
+            }
+        case .scaling:
+            try await self.record("the service scales down to one replica, and up again") {
+                for number in 1..<Fleet.size { try await self.fleet.stop(number) }
+                try await Task.sleep(for: .seconds(Shop.lease) + outage)
+                for number in 1..<Fleet.size {
                     try await self.fleet.start(number, release: self.release, on: self.servers)
                 }
                 return .start

@@ -161,6 +161,8 @@ struct History: Sendable {
     var calm = Period()
     /// Whether the machine is expected to keep up, so that times can be judged.
     var isTimed = true
+    /// Whether all incidents were planned, so that none excuses a repeat, a warning or an alert.
+    var isOrderly = false
     /// Whether the locks and caches are in the database of the shop.
     var isOnPostgres = false
     var calls: [Call] = []

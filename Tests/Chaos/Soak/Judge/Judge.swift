@@ -66,6 +66,8 @@ struct Judge {
     static let timeToNotice = 15.0
     /// The seconds after a fault until the verdict must be well; ``Manual/lostLock``.
     static let timeToBeWell = 60 + timeToNotice
+    /// The seconds after a fault in which it can send an alert; the rules are evaluated every 15 s.
+    static let timeToAlert = timeToBeWell + 15
 
     let history: History
 
@@ -89,6 +91,7 @@ struct Judge {
             ("shields the source", self.shieldsSource()), ("available", self.available()), ("jobs", self.jobs()),
             ("bounded", self.bounded()), ("honest", self.honest()),
         ]
+        if self.history.isOrderly { return usual + [("undisturbed", self.undisturbed())] }
         guard !self.history.episodes.isEmpty else { return usual }
         return usual + [
             ("keeps working", self.keepsWorking()), ("recovers", self.recovers()),

@@ -66,7 +66,34 @@ extension Judge {
             ]
             return Finding("the verdict is well while calls fail", events)
         }
-        return calm + self.falseAlarms(despite: windows.map(\.time)) + self.needlessAlerts()
+        return calm + self.falseAlarms(despite: windows.map(\.time)) + self.needlessAlerts() + self.surplusAlerts()
+    }
+
+    /// On an orderly day no job repeats its effect, each verdict is well, and no alert is sent.
+    func undisturbed() -> [Finding] {
+        let repeats = self.history.repeatedRuns.flatMap { job, times in
+            times.map {
+                Finding("a job has its effect twice", [Event("\(job) runs a second time for this time", at: $0)])
+            }
+        }
+        let alerts = self.history.alerts.map {
+            Finding("an orderly day sends an alert", [Event($0.summary, at: $0.time)])
+        }
+        return repeats + self.alarms(outside: []) + alerts
+    }
+
+    /// Finds the alerts that are left when each fault has taken two of those that follow it.
+    private func surplusAlerts() -> [Finding] {
+        let faults = self.history.incidents.filter(\.isFault).map { $0.time.extended(by: Self.timeToAlert) }
+        guard self.history.episodes.isEmpty, let start = faults.map(\.lowerBound).min() else { return [] }
+        var places = (faults + faults).sorted { $0.upperBound < $1.upperBound }
+        return self.history.alerts.filter { $0.time >= start }.sorted { $0.time < $1.time }.compactMap { alert in
+            guard let place = places.firstIndex(where: { $0.contains(alert.time) }) else {
+                return Finding("a fault sends more than two alerts", [Event(alert.summary, at: alert.time)])
+            }
+            places.remove(at: place)
+            return nil
+        }
     }
 
     private func needlessAlerts() -> [Finding] {
@@ -91,9 +118,11 @@ extension Judge {
         let pressure = self.history.episodes.filter { $0.pressures.hasHang || $0.pressures.slowsEverything }.map(\.time)
         let singleFailures = self.history.calls.filter { $0.request.mayFail && $0.hasFailed }.map(\.time)
         let faults = self.history.incidents.filter(\.isFault).map(\.time)
-        let causes = [faults, failures, pressure, singleFailures].joined().map {
-            $0.extended(by: Self.timeToBeWell)
-        }
+        let causes = [faults, failures, pressure, singleFailures].joined()
+        return self.alarms(outside: causes.map { $0.extended(by: Self.timeToBeWell) })
+    }
+
+    private func alarms(outside causes: [ClosedRange<Double>]) -> [Finding] {
         // The server has to see each part at work first.
         let verdicts = self.history.verdicts.filter { $0.time > self.history.time.lowerBound + 2 * Self.timeToNotice }
         let isWrong = verdicts.map { verdict in

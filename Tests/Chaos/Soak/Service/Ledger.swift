@@ -94,12 +94,16 @@ struct Ledger {
     }
 
     /// Writes the result of a run, or notes that it had one already.
-    private func commit(_ run: ScheduledRun) async throws {
+    static func writeResult(of run: ScheduledRun, on sql: Connection) async throws {
         let job = run.lease.resource.name
         let time = Int(run.time.timeIntervalSince1970)
-        try await self.transaction(checkedBy: self.completion(of: run.lease)) { sql in
-            let isDone = try await !sql.query("SELECT 1 FROM result WHERE job = $1 AND time = $2", job, time).isEmpty
-            try await sql.query("INSERT INTO \(isDone ? "repeat" : "result") VALUES ($1, $2)", job, time)
+        let isDone = try await !sql.query("SELECT 1 FROM result WHERE job = $1 AND time = $2", job, time).isEmpty
+        try await sql.query("INSERT INTO \(isDone ? "repeat" : "result") VALUES ($1, $2)", job, time)
+    }
+
+    private func commit(_ run: ScheduledRun) async throws {
+        try await self.transaction(checkedBy: self.completion(of: run.lease)) {
+            try await Self.writeResult(of: run, on: $0)
         }
     }
 

@@ -14,7 +14,7 @@ import ShopAPI
 ///
 /// Its variables are `PORT`, `REPLICA`, `RELEASE`, `HOLDFAST_STORE`, `HOLDFAST_CACHES_STORE`, `DATABASE` for its own
 /// connections, and `FEED` for Holdfast's connections to that database.
-/// `DAYS=pressure` adds the parts that only that day uses.
+/// `DAYS=pressure` and `DAYS=orderly` add the parts that only those days use.
 @main
 enum Replica {
     static func main() async throws {
@@ -59,6 +59,8 @@ enum Replica {
             try Restocking(locks: holdfast.locks).addRoutes(to: router)
             try ledger.addJobsOfBackOffice(replica: number, databaseURL: database)
         }
+        var services: [any Service] = [holdfast]
+        if environment["DAYS"] == "orderly" { try services.append(Workers(holdfast, database: ledger.database)) }
 
         if store == feed {
             try holdfast.follow(tables, invalidating: caches)
@@ -68,7 +70,7 @@ enum Replica {
         try await Application(
             router: router,
             configuration: .init(address: .hostname("127.0.0.1", port: port)),
-            services: [holdfast],
+            services: services,
             logger: logger
         ).runService()
     }

@@ -211,6 +211,29 @@ struct JudgeTests {
         #expect(self.broken == ["honest"])
     }
 
+    @Test("On an orderly day, no incident excuses a repeated effect, a warning or an alert")
+    mutating func orderlyDay() {
+        self.incident(.store(restartsSource: false), during: 100...101)
+        self.history.repeatedRuns = ["shop/upload": [100]]
+        self.history.warn(at: 105)
+        self.history.alerts = [("calls fail", 150)]
+        #expect(self.broken == [])
+        self.history.isOrderly = true
+        #expect(self.broken == ["undisturbed", "undisturbed", "undisturbed"])
+    }
+
+    @Test("Each fault may send two alerts")
+    mutating func alertsOfFault() {
+        self.incident(.kill(replica: 0), during: 10...12)
+        self.incident(.store(restartsSource: false), during: 150...160)
+        self.history.alerts = [("the store is down", 180), ("a lock is lost", 190)]
+        #expect(self.broken == [])
+        self.history.alerts.append(("loads fail", 200))
+        #expect(self.broken == ["honest"], "the kill is too long ago")
+        self.incident(.kill(replica: 0), during: 170...172)
+        #expect(self.broken == [])
+    }
+
     private mutating func call(
         _ request: ShopRequest,
         at time: Double,

@@ -27,6 +27,7 @@ struct PlanTests {
             ("SEED=4 ONLY= DAYS= PRESSURE=", "ONLY=postgres SEED=4 DURATION=240"),
             ("SEED=5 DAYS=faults", "ONLY=redis SEED=5 DURATION=240 DAYS=faults"),
             ("SEED=6 PRESSURE=rush,row", "ONLY=majority SEED=6 DURATION=240 PRESSURE=row,rush"),
+            ("SEED=5 DAYS=orderly", "ONLY=redis SEED=5 DURATION=240 DAYS=orderly"),
             ("SEED=7", "ONLY=zookeeper SEED=7 DURATION=240"),
             ("SEED=3 ONLY=Redlock", "ONLY=majority SEED=3 DURATION=240"),
             ("SEED=3 PAGE=table.md", "ONLY=postgres,redis,majority,zookeeper SEED=3 DURATION=240"),
@@ -39,7 +40,7 @@ struct PlanTests {
         }
     }
 
-    @Test("The short run has both days, and an upgrade no day of pressure")
+    @Test("The short run has no orderly day, and an upgrade only faults")
     func otherDays() throws {
         #expect(try self.settings("SHORT=yes").days == [.faults, .pressure])
         #expect(try self.settings("FROM=abc").days == [.faults])
