@@ -67,7 +67,7 @@ struct Judge {
     /// The seconds after a fault until the verdict must be well; ``Manual/lostLock``.
     static let timeToBeWell = 60 + timeToNotice
     /// The seconds after a fault in which it can send an alert; the rules are evaluated every 15 s.
-    static let timeToAlert = timeToBeWell + 15
+    static let timeOfAlerts = timeToBeWell + 15
 
     let history: History
 

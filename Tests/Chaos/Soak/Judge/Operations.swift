@@ -84,7 +84,7 @@ extension Judge {
 
     /// Finds the alerts that are left when each fault has taken two of those that follow it.
     private func surplusAlerts() -> [Finding] {
-        let faults = self.history.incidents.filter(\.isFault).map { $0.time.extended(by: Self.timeToAlert) }
+        let faults = self.history.incidents.filter(\.isFault).map { $0.time.extended(by: Self.timeOfAlerts) }
         guard self.history.episodes.isEmpty, let start = faults.map(\.lowerBound).min() else { return [] }
         var places = (faults + faults).sorted { $0.upperBound < $1.upperBound }
         return self.history.alerts.filter { $0.time >= start }.sorted { $0.time < $1.time }.compactMap { alert in
