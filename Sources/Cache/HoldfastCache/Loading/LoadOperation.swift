@@ -499,7 +499,8 @@ final class LoadOperation: Sendable {
     // This and the next three are not inlined, because a task allocates memory for a frame of more than about 1 KB.
     @inline(never)
     private func admit(_ items: [Item]) -> [Item]? {
-        let items = items.contains { $0.request.load.isComplete } ? self.stillWanted(items) : items
+        let hasLostCallers = items.indices.contains { items[$0].request.load.isComplete }
+        let items = hasLostCallers ? self.stillWanted(items) : items
         guard !items.isEmpty else { return nil }
         if self.loaders.begin() { return items }
         self.cache.service.observe(.bulkheadFull(cache: self.cache.name))
@@ -541,13 +542,14 @@ final class LoadOperation: Sendable {
             result.isOutdated = isOutdated
             result.hasOutdatedParts = isOutdated
             result.generation = generation
-            let item = items[index]
-            if let own = settingsOfKeys[item.request.key] { result.settings.apply(own) }
-            if case .success(let content) = result.content, content.isNegative, item.hadValue {
+            if !settingsOfKeys.isEmpty, let own = settingsOfKeys[items[index].request.key] {
+                result.settings.apply(own)
+            }
+            if case .success(let content) = result.content, content.isNegative, items[index].hadValue {
                 result.settings.endsStaleValue = true
             }
-            result.settings.require(item.request.load.requiredTags)
-            result.grant = item.grant
+            result.settings.require(items[index].request.load.requiredTags)
+            result.grant = items[index].grant
             return result
         }
     }
@@ -619,7 +621,7 @@ final class LoadOperation: Sendable {
     }
 
     /// Ends the load of a key: updates memory and resumes the callers.
-    private func end(_ request: LoadRequest, with result: LoadResult) {
+    private func end(_ request: LoadRequest, with result: consuming LoadResult) {
         self.cache.service.timers.cancel(request.alarm)
         self.running.subtract(1, ordering: .sequentiallyConsistent)
         self.loadGuard?.abandon(request.key.name)
