@@ -15,7 +15,7 @@ extension AsyncCache {
     ///   - key: The key.
     ///   - options: Options of the entry; `nil` for the cache's options.
     /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument``, and nothing has changed; or with a code
-    ///   of the tier. In that case the key is removed, as after an error of ``remove(_:)-(Key)``.
+    ///   of the tier. In that case the key is removed, as after an error of ``remove(_:)-(Self.Key)``.
     public func set(_ value: Value, for key: Key, options: CacheOptions? = nil) async throws {
         guard let shared = self.shared else { return try self.memory.set(value, for: key, options: options) }
         try await shared.set(value, for: key, options: options)
@@ -68,7 +68,7 @@ extension AsyncCache {
     /// whether it was there or not, for an hour and a minute: longer than any load (``CacheLimits/longestLoad``).
     ///
     /// - Parameter keys: The keys.
-    /// - Throws: As ``remove(_:)-(Key)``.
+    /// - Throws: As ``remove(_:)-(Self.Key)``.
     public func remove(_ keys: some Sequence<Key>) async throws {
         if let shared = self.shared { return try await shared.remove(keys) }
         for key in keys { self.memory.remove(key) }
@@ -78,7 +78,7 @@ extension AsyncCache {
     /// and the options allow it.
     ///
     /// Needs two round trips, and two more for each change by others meanwhile. Loads of the key in progress, in any
-    /// process, are not stored. If the key has no entry, this leaves a tombstone as ``remove(_:)-(Key)`` does.
+    /// process, are not stored. If the key has no entry, this leaves a tombstone as ``remove(_:)-(Self.Key)`` does.
     ///
     /// - Parameter key: The key.
     /// - Throws: ``CacheError`` with a code of the tier, or ``CacheError/Code/conflict``. In that case the value is
@@ -94,7 +94,7 @@ extension AsyncCache {
     /// stored. New callers do not get them, as described for ``Cache/invalidate(tag:)``.
     ///
     /// - Parameter tag: The tag.
-    /// - Throws: As ``remove(_:)-(Key)``.
+    /// - Throws: As ``remove(_:)-(Self.Key)``.
     public func invalidate(tag: String) async throws {
         guard let shared = self.shared else { return self.memory.invalidate(tag: tag) }
         try await shared.invalidate(.tag(tag))
@@ -105,7 +105,7 @@ extension AsyncCache {
     /// Needs one round trip for any number of entries.
     ///
     /// - Parameter prefix: The prefix, compared by bytes after Unicode normalization.
-    /// - Throws: As ``remove(_:)-(Key)``.
+    /// - Throws: As ``remove(_:)-(Self.Key)``.
     public func invalidate(prefix: String) async throws where Key: CacheKey {
         guard let shared = self.shared else { return self.memory.invalidate(prefix: prefix) }
         try await shared.invalidate(.prefix(prefix))
@@ -115,7 +115,7 @@ extension AsyncCache {
     ///
     /// Needs one round trip.
     ///
-    /// - Throws: As ``remove(_:)-(Key)``.
+    /// - Throws: As ``remove(_:)-(Self.Key)``.
     public func invalidateAll() async throws {
         guard let shared = self.shared else { return self.memory.invalidateAll() }
         try await shared.invalidate(.all)
