@@ -211,7 +211,7 @@ extension Cache {
     ///
     /// - Returns: For each key, whether it has a value, or its error.
     /// - Throws: ``CacheError`` with code ``CacheError/Code/notRunning``, or `CancellationError`.
-    func loadAhead(_ keys: Set<Key>, options: CacheOptions, loader: KeyLoader<Key, Value>) async throws
+    func loadAhead(_ keys: Set<Key>, options: CacheOptions, isWarming: Bool, loader: KeyLoader<Key, Value>) async throws
         -> [Key: Result<Bool, any Error>]
     {
         // Whatever later reads ask for, a value that is there needs no load, and a stale one is of no use.
@@ -221,6 +221,7 @@ extension Cache {
         }
         return try await self.readBatch(of: keys, beside: 0, options: options, loader: loader) { read, keys in
             read.isPrefetch = true
+            read.isWarming = isWarming
             let contents = try await read.contents(of: keys, tags: self.tags(of:))
             var results: [Key: Result<Bool, any Error>] = [:]
             for (key, content) in contents { results[key.unboxed()] = .success(content.hasValue) }

@@ -13,6 +13,8 @@ struct BatchRead {
     var takesOneKey = false
     /// Whether the keys are loaded ahead, so that the error of a key goes into ``failures`` and does not end the read.
     var isPrefetch = false
+    /// Whether such a read also waits to replace the stale values of the tier.
+    var isWarming = false
     private(set) var failures: [BoxedKey: any Error] = [:]
     /// The loads that the caller has joined and not yet waited for.
     private var waits: ArraySlice<Wait> = []
@@ -109,7 +111,13 @@ struct BatchRead {
 
     private func operation(for requests: [LoadRequest]) -> LoadOperation? {
         guard !requests.isEmpty else { return nil }
-        return LoadOperation(for: self.cache, requests: requests, options: self.options, loader: self.loader)
+        return LoadOperation(
+            for: self.cache,
+            requests: requests,
+            options: self.options,
+            isWarming: self.isWarming,
+            loader: self.loader
+        )
     }
 
     /// Waits for the loads, and returns the keys that have to be read again.

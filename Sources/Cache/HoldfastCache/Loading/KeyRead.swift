@@ -241,7 +241,9 @@ struct KeyRead: Sendable {
                     key.entry = nil
                 }
             }
-            let takesStale = !self.requirement.isStrict && !lacksTags
+            // Whoever loads ahead has no use for a stale value, and waits so that its loads stay few.
+            if self.isPrefetch, key.entry == .revalidating { key.entry = .stale }
+            let takesStale = !self.requirement.isStrict && !lacksTags && !self.isPrefetch
             let found = key.entry == nil ? nil : entry.present
             if let found, let conflict = self.function?.conflict(with: found.record.entityTag) {
                 return .fail(conflict)
@@ -363,7 +365,7 @@ struct KeyRead: Sendable {
         case .serve(let content): return .content(content)
         case .wait(let load, let caller, let stale, let recheck):
             // The stale value that the load has found in the tier is as doubtful as its result.
-            let takesOffer = recheck?.reason != .lostMessages && !self.requirement.isStrict
+            let takesOffer = recheck?.reason != .lostMessages && !self.requirement.isStrict && !self.isPrefetch
             let fallback = Fallback(stale: stale, takesOffer: takesOffer, soft: soft)
             let end = try await self.wait(for: load, as: caller, fallback: fallback, until: isFirst ? nil : deadline)
             if case .blocked = end {

@@ -66,6 +66,8 @@ final class LoadOperation: Sendable {
     private let requests: [LoadRequest]
     private let options: CacheOptions
     private let loader: Loader
+    /// Whether the caller waits to replace a stale value, which a read would serve and refresh in the background.
+    private let isWarming: Bool
     /// How long all keys together wait for services that do not respond.
     private let budget: TimeoutBudget
     /// How long the key has waited for its turn, which says nothing about the time that a load takes.
@@ -91,7 +93,14 @@ final class LoadOperation: Sendable {
     ///   - requests: The keys, at least one.
     ///   - options: Options of the entries that the loader may replace.
     ///   - loader: Loads the keys.
-    init(for cache: any ErasedCache, requests: [LoadRequest], options: CacheOptions, loader: @escaping Loader) {
+    init(
+        for cache: any ErasedCache,
+        requests: [LoadRequest],
+        options: CacheOptions,
+        isWarming: Bool = false,
+        loader: @escaping Loader
+    ) {
+        self.isWarming = isWarming
         (self.cache, self.requests, self.options) = (cache, requests, options)
         self.loader = loader
         self.budget = TimeoutBudget()
@@ -109,6 +118,7 @@ final class LoadOperation: Sendable {
         self.requests = [request]
         self.options = whole.options
         self.loader = whole.loader
+        self.isWarming = whole.isWarming
         self.budget = whole.budget
         self.queueTime = whole.cache.now - request.load.startedAt
         self.loadsParts = whole.loadsParts
@@ -659,7 +669,7 @@ final class LoadOperation: Sendable {
             switch value.freshness {
             case .fresh where self.mayUse(lookup) && self.isNewEnough(value, for: request):
                 return self.result(of: value)
-            case .revalidating where !request.isBackground && self.level == .memory:
+            case .revalidating where !request.isBackground && !self.isWarming && self.level == .memory:
                 request.load.needsRefresh.store(true, ordering: .relaxed)
                 return self.result(of: value)
             default:

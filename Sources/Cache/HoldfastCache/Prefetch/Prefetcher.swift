@@ -99,7 +99,12 @@ public final class Prefetcher<Key: Hashable & Sendable, Value: Sendable>: Sendab
             defer { self.loads.subtract(1, ordering: .relaxed) }
             // No caller waits for the error; a caller that needs the key loads it again.
             let options = options ?? self.cache.options
-            let results = try? await self.cache.loadAhead(Set(keys), options: options, loader: self.loader)
+            let results = try? await self.cache.loadAhead(
+                Set(keys),
+                options: options,
+                isWarming: false,
+                loader: self.loader
+            )
             self.predictor.withLock { predictor in
                 for case (let key, .success(true)) in results ?? [:] { predictor.loadedAhead(key) }
             }

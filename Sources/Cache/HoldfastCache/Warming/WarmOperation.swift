@@ -12,6 +12,8 @@ struct WarmOperation<Key: CacheKey, Value: Sendable> {
     private let options: CacheOptions
     private let keysPerSecond: Int?
     private var progress = WarmingProgress()
+    /// The keys whose loads have timed out since a load last succeeded.
+    private var timeoutsInARow = 0
 
     init(for cache: Cache<Key, Value>, options: CacheOptions? = nil, keysPerSecond: Int?, loader: KeyLoader<Key, Value>)
         throws(CacheError)
@@ -108,8 +110,11 @@ struct WarmOperation<Key: CacheKey, Value: Sendable> {
         try Task.checkCancellation()
         let clock = self.cache.service.clock.sleeper
         let start = clock.now
+        let loads = self.cache.statistics().loads
         let results = try await self.load(Set(keys))
         let errors = results.values.compactMap(\.failure)
+        let timeouts = errors.filter { ($0 as? CacheError)?.code == .deadline }
+        self.timeoutsInARow = self.cache.statistics().loads > loads ? 0 : self.timeoutsInARow + timeouts.count
         self.progress.keys += keys.count
         self.progress.values += results.values.count { (try? $0.get()) == true }
         self.progress.failures += errors.count
@@ -117,6 +122,8 @@ struct WarmOperation<Key: CacheKey, Value: Sendable> {
         // The few keys that are left at the end, or a single key, may be bad rows.
         let isTelling = keys.count == Self.batchLength || self.progress.failures == self.progress.keys
         if isTelling, errors.count == results.count, errors.count > 1 { throw errors[0] }
+        // Keys that were cached do not show that the source answers.
+        if self.timeoutsInARow > 1, let timeout = timeouts.first { throw timeout }
         guard let keysPerSecond else { return }
         try await clock.sleep(until: start.advanced(by: .seconds(keys.count) / keysPerSecond), tolerance: nil)
     }
@@ -136,7 +143,12 @@ struct WarmOperation<Key: CacheKey, Value: Sendable> {
         var results: [Key: Result<Bool, any Error>] = [:]
         var left = keys
         while !left.isEmpty {
-            let found = try await self.cache.loadAhead(left, options: self.options, loader: self.loader)
+            let found = try await self.cache.loadAhead(
+                left,
+                options: self.options,
+                isWarming: true,
+                loader: self.loader
+            )
             results.merge(found) { $1 }
             let cutOff = Set(found.filter { ($0.value.failure as? CacheError)?.code == .deadline }.keys)
             let tookTurns = self.loader.takesOneKey && left.count > LoadQueue.width

@@ -35,6 +35,57 @@ struct WarmingFailureTests {
         }
     }
 
+    @Test(arguments: CacheKind.allCases, [100, 2])
+    func `keys that are cached do not hide a source that hangs`(kind: CacheKind, cachedEvery step: Int) throws {
+        try simulateNodes(1) { shared, nodes in
+            let source = SlowSource(clock: shared.clock, delay: .seconds(3600))
+            let cache = try kind.cache(in: nodes[0].caches, loader: source.load)
+            for key in stride(from: 1, to: 500, by: step) { try await cache.set(key, for: key) }
+            let start = shared.clock.now
+            await #expect(throws: CacheError.self) { try await cache.warm(.range(1...500)) }
+            #expect(start.duration(to: shared.clock.now) <= cache.options.hardTimeout * 2)
+        }
+    }
+
+    @Test(arguments: CacheKind.allCases)
+    func `rows that hang are only counted while others load`(kind: CacheKind) throws {
+        try simulateNodes(1) { shared, nodes in
+            let cache = try kind.cache(in: nodes[0].caches) { key in
+                if key.isMultiple(of: 40) { try await shared.clock.sleep(for: .seconds(3600)) }
+                return key
+            }
+            #expect(try await cache.warm(.range(1...200)).failures == 5)
+        }
+    }
+
+    @Test(arguments: CacheKind.allCases)
+    func `stale entries are loaded again, eight at a time, before warm returns`(kind: CacheKind) throws {
+        try simulateNodes(1) { shared, nodes in
+            let source = SlowSource(clock: shared.clock, delay: .milliseconds(100))
+            let cache = try kind.cache(in: nodes[0].caches, loader: source.load) {
+                $0.options.timeToLive = .seconds(60)
+                $0.options.staleWhileRevalidate = .seconds(600)
+            }
+            try await cache.warm(.range(1...300))
+            try await shared.clock.sleep(for: .seconds(70))
+            try await cache.warm(.range(1...300))
+            #expect((1...300).allSatisfy { cache.cached($0) != nil } && source.mostAtOnce == 8)
+        }
+    }
+
+    @Test func `a stale value does not hide a source that is down`() throws {
+        try simulateNodes(1) { shared, nodes in
+            let cache = try CacheKind.local.cache(in: nodes[0].caches, loader: { _ in throw Down() }) {
+                $0.options.timeToLive = .seconds(60)
+                $0.options.staleIfError = .seconds(600)
+            }
+            for key in 1...100 { try await cache.set(key, for: key) }
+            try await shared.clock.sleep(for: .seconds(70))
+            await #expect(throws: Down.self) { try await cache.warm(.range(1...100)) }
+            #expect(try await cache.value(for: 1) == 1)
+        }
+    }
+
     @Test(arguments: CacheKind.allCases)
     func `a source that is only slow is warmed whole`(kind: CacheKind) throws {
         try simulateNodes(1) { shared, nodes in
