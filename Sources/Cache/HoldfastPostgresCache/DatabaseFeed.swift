@@ -17,6 +17,8 @@ final class DatabaseFeed: Sendable {
         /// All pages since the last one that was taken, or the failure after which pages are missing.
         fileprivate let inbox = Mutex<Result<ChangePage, any Error>?>(nil)
         fileprivate let news = Wakeup()
+        /// Whether it has asked for a page. An earlier poll would not cover the addition of its triggers.
+        fileprivate let isReading = Atomic(false)
 
         fileprivate init(to tables: [WatchedTable]) { self.tables = tables }
 
@@ -47,6 +49,8 @@ final class DatabaseFeed: Sendable {
     private static let byConnections = Mutex<[ObjectIdentifier: Weak<DatabaseFeed>]>([:])
 
     let pool: PostgresPool
+    /// Lets one table at a time wait for its lock, so that the poll finds a connection.
+    private let checks = TaskLimiter(capacity: 1)
     private let lookup: TableLookup
     private let state = Mutex(State())
 
@@ -68,7 +72,7 @@ final class DatabaseFeed: Sendable {
 
     /// Adds tables and an inbox, for as long as the caller keeps the result.
     func subscribe(to tables: [String]) -> Subscription {
-        let subscription = Subscription(to: tables.map { WatchedTable($0, in: self.pool) })
+        let subscription = Subscription(to: tables.map { WatchedTable($0, in: self.pool, checkedWithin: self.checks) })
         self.state.withLock { state in
             state.subscriptions.removeAll { $0.object == nil }
             state.subscriptions.append(Weak(object: subscription))
@@ -84,6 +88,7 @@ final class DatabaseFeed: Sendable {
 
     /// Returns all that was read since the last call, and waits for the next poll if there has been none.
     func nextPage(for subscription: Subscription) async throws -> ChangePage {
+        subscription.isReading.store(true, ordering: .sequentiallyConsistent)
         while true {
             try Task.checkCancellation()
             if let result = subscription.inbox.withLock({ $0.take() }) { return try result.get() }
@@ -102,6 +107,7 @@ final class DatabaseFeed: Sendable {
             for subscription in self.subscriptions { subscription.news.wake(.signal) }
         }
         try await ContinuousClock().sleep(until: self.state.withLock { $0.nextPoll })
+        let readers = self.subscriptions.filter { $0.isReading.load(ordering: .sequentiallyConsistent) }
         let result: Result<ChangePage, any Error>
         do {
             result = .success(try await ChangePage(after: self.state.withLock { $0.cursor }, in: self.pool))
@@ -114,6 +120,6 @@ final class DatabaseFeed: Sendable {
             state.cursor = try? result.get().cursor
             state.nextPoll = .now + Self.pollInterval
         }
-        for subscription in self.subscriptions { subscription.add(result) }
+        for subscription in readers { subscription.add(result) }
     }
 }

@@ -134,11 +134,13 @@ public struct PostgresChangeFeed: ChangeFeed, ResumableChangeFeed {
     }
 
     private func databaseOfTables() async throws -> PostgresPool {
-        guard let alternative = self.alternative, let table = self.tables.first else { return self.pool }
-        for pool in [self.pool, alternative] where try await pool.identity(of: table) != nil { return pool }
+        guard let alternative = self.alternative, !self.tables.isEmpty else { return self.pool }
+        for table in self.tables {
+            for pool in [self.pool, alternative] where try await pool.identity(of: table) != nil { return pool }
+        }
         throw CacheError(
             .tierUnavailable,
-            "the change feed finds \(table) neither in \(self.pool) nor in \(alternative)"
+            "the change feed finds \(self.tables.joined(separator: ", ")) neither in \(self.pool) nor in \(alternative)"
         )
     }
 }

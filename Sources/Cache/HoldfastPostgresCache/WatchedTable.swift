@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Holdfast
 import HoldfastCache
 import HoldfastPostgresClient
 import Synchronization
@@ -34,12 +35,14 @@ final class WatchedTable: Sendable {
     /// The name, as in SQL.
     let name: String
     private let pool: PostgresPool
+    private let limiter: TaskLimiter
     private let state = Mutex(State())
     private let found = Mutex(Found())
 
-    init(_ name: String, in pool: PostgresPool) {
+    init(_ name: String, in pool: PostgresPool, checkedWithin limiter: TaskLimiter) {
         self.name = name
         self.pool = pool
+        self.limiter = limiter
     }
 
     /// A digest of the partitions, a tab and the name in tags; a new one invalidates the table.
@@ -72,7 +75,7 @@ final class WatchedTable: Sendable {
         state.isNameRefused = false
         let since = state.problem?.since ?? .now
         do {
-            let layout = try await self.step()
+            let layout = try await self.limiter.run(self.step)
             state.isUnfinished = layout.utf8.first == UInt8(ascii: "\t")
             state.problem = state.isUnfinished ? (self.error("its triggers are still being added"), since) : nil
             if !state.isUnfinished { state.layout = layout }

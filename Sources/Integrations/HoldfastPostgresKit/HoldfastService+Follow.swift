@@ -16,8 +16,8 @@ extension HoldfastService {
     /// This runs a `PostgresChangeFeed` on the connections of the service. Call it in every process, before or after
     /// the start; all calls share one poll. A table that is still missing is watched as soon as a migration has created it.
     ///
-    /// If locks and caches are in two databases, the feed follows the one that has the first table, and that of the caches
-    /// if both have it. If both are in `memory:`, there is no database to follow, so that tests can run the same setup.
+    /// If locks and caches are in two databases, the feed follows the one that has the first existing table, and that of the
+    /// caches if both have it. If both are in `memory:`, there is no database to follow, so that tests can run the same setup.
     ///
     /// The service reports its part `feed` as failing if the feed cannot read, cannot watch a table for 5 s, or is over
     /// 10 s behind. After a start, a shared cache uses older entries with table tags only once the feed has caught up.

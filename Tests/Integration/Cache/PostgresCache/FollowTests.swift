@@ -70,6 +70,7 @@ struct FollowTests {
         case tableBesideLocks
         case tableBesideCaches
         case tableElsewhere
+        case tableAfterMissingOne
     }
 
     @Test(arguments: Stores.allCases)
@@ -86,13 +87,16 @@ struct FollowTests {
         let holdfast =
             switch stores {
             case .cachesInMemory: try HoldfastService(url: url, cachesURL: "memory:")
-            case .tableBesideLocks: try HoldfastService(url: url, cachesURL: otherURL)
+            case .tableBesideLocks, .tableAfterMissingOne: try HoldfastService(url: url, cachesURL: otherURL)
             case .tableBesideCaches: try HoldfastService(url: otherURL, cachesURL: url)
             case .tableElsewhere: try HoldfastService(url: "memory:")
             }
         let prices = try holdfast.caches.cache("prices", of: Int.self, keyedBy: Int.self).withLoader { $0 }
         if stores == .tableElsewhere {
             try holdfast.follow(table: table, byPrimaryKeyIn: prices, databaseURL: url)
+        } else if stores == .tableAfterMissingOne {
+            prices.addTags { TableTags().row($0, of: table) }
+            try holdfast.follow(["later", table], invalidating: [prices])
         } else {
             try holdfast.follow(table: table, byPrimaryKeyIn: prices)
         }

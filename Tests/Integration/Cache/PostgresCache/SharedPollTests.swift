@@ -125,6 +125,20 @@ struct SharedPollTests {
         #expect(try await brisk.first { $0.tables["t1"] == .unknown } != nil)
     }
 
+    @Test func `a feed that adds its triggers beside running polls reports only later changes`() async throws {
+        let running = try await self.changes(watching: "t0")
+        try await withThrowingTaskGroup(of: Void.self) { group in
+            group.addTask { for try await _ in running {} }
+            for table in (0..<5).map({ "new\($0)" }) {
+                try await self.execute("CREATE TABLE \(table) (id integer PRIMARY KEY)")
+                let feed = try await self.changes(watching: table)
+                try await self.execute("INSERT INTO \(table) VALUES (1)")
+                #expect(try await feed.compactMap { $0.tables[table] }.first { _ in true } == .ids(["1"]))
+            }
+            group.cancelAll()
+        }
+    }
+
     @Test func `a trigger that is dropped later is noticed, and added again`() async throws {
         let feed = try await self.changes(watching: "t0")
         try await self.execute("DROP TRIGGER \(self.schema)_insert ON t0")
