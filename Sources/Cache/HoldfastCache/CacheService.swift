@@ -69,6 +69,8 @@ public final class CacheService: Sendable {
         var failure: (any Error)?
         /// The parts whose failure was reported to the observer.
         var failing: Set<CachePart> = []
+        /// When the startup timeout ends.
+        var endOfStart = Int64.max
         /// The change feeds that invalidate caches of this service.
         var feeds: [String: FeedHealth] = [:]
         /// A lock service beside that of the caches, which profiles for operators include.
@@ -513,6 +515,7 @@ extension CacheService {
     /// Runs the service, without regard to a service group.
     func work() async throws {
         let start = self.clock.now
+        self.state.withLock { $0.endOfStart = start.after(self.configuration.startupTimeout) }
         let starting = self.state.withLock { state -> [Wakeup]? in
             guard state.phase == .idle else { return nil }
             state.phase = .running
@@ -570,7 +573,7 @@ extension CacheService {
             nextSweep = now.after(self.configuration.sweepInterval)
             for cache in self.caches { cache.sweep() }
             revalidation.advance(to: now, in: self)
-            self.reportHealth(isStarting: now < start.after(self.configuration.startupTimeout))
+            self.reportHealth()
             guard now >= nextReport else { continue }
             nextReport = now.after(self.configuration.reportInterval)
             self.observer?.report(self.report())

@@ -7,7 +7,7 @@ extension RedisLockStore: IdentifiableStore {
     package func identity() async -> LockStoreIdentity {
         let servers =
             switch self.servers {
-            case .one(let master): [master.connection.report.id]
+            case .one(let master): await [self.client.runID(on: master.connection)]
             // All processes learn the same addresses from the cluster.
             case .cluster(let cluster): (try? await cluster.masters())?.map { Optional("\($0.address)") } ?? []
             }
@@ -21,8 +21,11 @@ extension RedisLockStore: IdentifiableStore {
 }
 
 extension RedisQuorumLockStore: IdentifiableStore {
-    package func identity() -> LockStoreIdentity {
-        let servers = self.nodes.compactMap(\.connection.report.id)
+    package func identity() async -> LockStoreIdentity {
+        let servers = await withTaskGroup(of: String?.self) { group in
+            for node in self.nodes { group.addTask { await node.client.runID(on: node.connection) } }
+            return await group.reduce(into: [String]()) { if let id = $1 { $0.append(id) } }
+        }
         return LockStoreIdentity(
             kind: self.capabilities.name,
             scope: Set(self.configuration.servers.map(\.scopeOfLocks)).sorted().joined(separator: "\n"),
@@ -30,6 +33,16 @@ extension RedisQuorumLockStore: IdentifiableStore {
             // Two lists of which different servers answer may still be the same.
             servers: servers.count > self.nodes.count / 2 ? servers : []
         )
+    }
+}
+
+extension RedisClient {
+    /// Asks the server, because a connection that nobody uses does not notice a restart.
+    fileprivate func runID(on connection: CommandConnection) async -> String? {
+        let hasRefusedInfo = connection.session != nil && connection.report.id == nil
+        guard !hasRefusedInfo, let info = try? await self.read(on: connection, [["INFO", "server"]]).first?.text
+        else { return nil }
+        return ServerInfo(info)["run_id"]
     }
 }
 

@@ -217,7 +217,7 @@ extension CacheService {
             id: id,
             name: self.name,
             listening: self.isListening,
-            failing: self.failures.keys.map(\.description).sorted(),
+            failing: self.reportedFailures.keys.map(\.description).sorted(),
             caches: self.caches.map { $0.stateForOperators(withKeys: withKeys) }.sorted { $0.name < $1.name },
             incidents: locks?.incidents,
             calls: self.recentStorageCalls.merging(locks?.recentCalls ?? [:]) { $1 }

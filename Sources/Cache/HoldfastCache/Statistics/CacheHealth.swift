@@ -58,14 +58,17 @@ extension CacheService {
         return failures
     }
 
-    /// Tells the observer which parts have stopped working or work again.
-    ///
-    /// While the service starts, a bus that is only slow to connect has not stopped working.
-    func reportHealth(isStarting: Bool) {
-        guard self.observer != nil || self.failureLog != nil else { return }
+    /// The parts that have stopped working; while the service starts, a bus that is only slow to connect has not.
+    var reportedFailures: [CachePart: any Error] {
+        let isStarting = self.clock.now < self.state.withLock { $0.endOfStart }
         let awaitsBus = isStarting && self.bus?.isConnecting == true
-        var failures = self.failures
-        if awaitsBus { failures[.bus] = nil }
+        return self.failures.filter { !awaitsBus || $0.key != .bus }
+    }
+
+    /// Tells the observer which parts have stopped working or work again.
+    func reportHealth() {
+        guard self.observer != nil || self.failureLog != nil else { return }
+        let failures = self.reportedFailures
         let before = self.state.withLock { state in
             defer { state.failing = Set(failures.keys) }
             return state.failing

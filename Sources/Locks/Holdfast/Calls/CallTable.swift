@@ -74,11 +74,11 @@ struct CallTable: Sendable {
         return true
     }
 
-    /// Stops counting callers who have left as failures, also those of the past.
+    /// Stops counting callers who leave as failures, and takes back the last ones, who may have left for the same reason.
     mutating func forgetDepartures() {
         self.countsDepartures = false
-        self.all.forgetDepartures()
-        for lock in self.locks.keys { self.locks[lock]?.forgetDepartures() }
+        self.all.forgetLastDepartures()
+        for lock in self.locks.keys { self.locks[lock]?.forgetLastDepartures() }
     }
 
     /// Returns the open calls and the recent failures.

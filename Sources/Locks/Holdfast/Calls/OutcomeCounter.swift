@@ -9,15 +9,19 @@ struct OutcomeCounter: Sendable {
     private struct Counts: Sendable {
         var succeeded = 0
         var failed = 0
-        /// Those of the failures that are errors, and not callers who have left.
-        var errors = 0
     }
 
     /// What has happened since the last success.
     private struct Streak: Sendable {
+        let start: Int64
         var failed = 0
-        var errors = 0
         var waitedInVain: Int64 = 0
+    }
+
+    private struct Failure: Sendable {
+        let error: String
+        var isTransient = false
+        let time: Int64
     }
 
     private static let window = RecentCalls.window.nanoseconds
@@ -34,7 +38,10 @@ struct OutcomeCounter: Sendable {
     private var firstFailure: Int64 = 0
     private var error: String?
     private var isTransient = false
-    private var lastError: (text: String, isTransient: Bool, time: Int64)?
+    /// When the last callers have left whose calls were open at one moment, as those are that a shutdown cancels.
+    private var lastDepartures: ArraySlice<Int64> = []
+    /// The last failure that is not among those.
+    private var lastOtherFailure: Failure?
     /// When a call last failed or was left.
     private(set) var lastFailure: Int64 = 0
 
@@ -51,9 +58,7 @@ struct OutcomeCounter: Sendable {
         self.extendStreak(at: now)
         self.countFailure(error, isTransient: isTransient)
         self.repeated += 1
-        self.present.errors += 1
-        self.streak?.errors += 1
-        self.lastError = (error, isTransient, now)
+        self.lastOtherFailure = Failure(error: error, isTransient: isTransient, time: now)
     }
 
     /// Notes that a caller has left a call, and returns whether that counts as a failure.
@@ -65,17 +70,28 @@ struct OutcomeCounter: Sendable {
         self.streak?.waitedInVain += max(0, waited)
         guard isLate || self.streak?.waitedInVain ?? 0 >= Self.window else { return false }
         self.countFailure(CallOutcome.errorOfDeparture, isTransient: false)
+        while let time = self.lastDepartures.first, time < start {
+            self.lastDepartures.removeFirst()
+            guard time > self.lastOtherFailure?.time ?? .min else { continue }
+            self.lastOtherFailure = Failure(error: CallOutcome.errorOfDeparture, time: time)
+        }
+        self.lastDepartures.append(now)
         return true
     }
 
-    /// Makes the counts those of the errors alone, as if no caller had left.
-    mutating func forgetDepartures() {
-        self.present.failed = self.present.errors
-        self.previous.failed = self.previous.errors
-        let errors = self.streak?.errors ?? 0
-        self.streak = errors > 0 ? Streak(failed: errors, errors: errors) : nil
-        guard let last = self.lastError else { return }
-        self.error = last.text
+    /// Takes back the failures of the last callers who have left together.
+    mutating func forgetLastDepartures() {
+        for time in exchange(&self.lastDepartures, with: []) {
+            if time >= self.endOfWindow - Self.window {
+                self.present.failed -= 1
+            } else if time >= self.endOfWindow - 2 * Self.window {
+                self.previous.failed -= 1
+            }
+            if time >= self.streak?.start ?? .max { self.streak?.failed -= 1 }
+        }
+        if self.streak?.failed ?? 0 <= 0 { self.streak = nil }
+        guard let last = self.lastOtherFailure else { return }
+        self.error = last.error
         self.isTransient = last.isTransient
         self.lastFailure = last.time
     }
@@ -106,7 +122,7 @@ struct OutcomeCounter: Sendable {
             self.firstFailure = now
             self.error = nil
         }
-        self.streak = self.streak ?? Streak()
+        self.streak = self.streak ?? Streak(start: now)
         self.lastFailure = now
         self.isTransient = false
     }

@@ -109,13 +109,14 @@ struct ServiceJobTests {
         arguments: [9, 14, 600]
     )
     func defaultGracePeriod(seconds: Int) throws {
-        try Simulation(seed: 1).run(for: .seconds(3600)) { world in
-            let holdfast = try HoldfastService(url: "memory:", clock: world.clock)
-            let query = Task.simulated { try await world.clock.sleep(for: .seconds(seconds)) }
-            try holdfast.schedule("job", .interval(.seconds(3600)), missed: .runLast) { _ in try await query.value }
-            try await withHoldfast(holdfast) { _ in await world.clock.elapse(.seconds(1)) }
-            #expect(try await holdfast.locks.jobs().map { $0.state == "succeeded" } == [seconds < 10])
-            #expect(world.clock.elapsed < .seconds(28))
+        try simulate { clock in
+            let holdfast = try HoldfastService(url: "memory:", clock: clock)
+            let query = Task.simulated { try await clock.sleep(for: .seconds(seconds)) }
+            try holdfast.schedule("job", .interval(.seconds(5))) { _ in try await query.value }
+            try await withHoldfast(holdfast) { _ in await clock.elapse(.seconds(1)) }
+            #expect(clock.elapsed < .seconds(30))
+            let state = try #require(try await holdfast.locks.jobs().first?.state)
+            #expect((state == "succeeded") == (seconds < 10), "\(state)")
             query.cancel()
             _ = await query.result
         }

@@ -63,6 +63,20 @@ struct TwoStoresTests {
         }
     }
 
+    @Test func `a service that takes no lock learns that its Redis has restarted`() async throws {
+        let server = try await RedisServer()
+        defer { server.kill() }
+        try await withHoldfast(url: server.url, cachesURL: "memory:") { idle in
+            try await idle.locks.withLock("connected") { _ in }
+            try await server.restart()
+            try await withHoldfast(url: server.url.replacing("127.0.0.1", with: "localhost")) { new in
+                try await new.locks.withLock("connected") { _ in }
+                let identities = await [idle.locks.storeIdentity(), new.locks.storeIdentity()].compactMap(\.self)
+                #expect(identities.count == 2 && !identities[0].differs(from: identities[1]))
+            }
+        }
+    }
+
     @Test(arguments: [true, false])
     func `a tier without a lock service lets one process load a key`(isRedis: Bool) async throws {
         let url = try await RedisSandbox().url()

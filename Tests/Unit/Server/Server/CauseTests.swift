@@ -98,6 +98,21 @@ struct CauseTests {
         }
     }
 
+    @Test func `callers who gave up before a shutdown stay failures`() throws {
+        try Scene.play { scene in
+            let cache = try scene.cache()
+            scene.clients(count: 20, leavingAfter: .seconds(6)) { key in
+                _ = try await cache.value(for: key) {
+                    try await scene.clock.sleep(for: .seconds(1000))
+                    return key
+                }
+            }
+            try await scene.clock.sleep(for: .seconds(21))
+            scene.caches.noteShutdown()
+            #expect(Self.problems(of: [scene.caches.reportForOperators()]).map(\.kind) == [.loadsFail])
+        }
+    }
+
     @Test(arguments: [(now: 69.0, failures: []), (71, [1])] as [(Double, [Int])])
     func `a job that hangs alerts a minute after its next time, without a clock in the store`(
         now: Double,

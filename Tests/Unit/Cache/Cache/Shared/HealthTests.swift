@@ -93,6 +93,7 @@ struct HealthTests {
             try await withCacheService(service) { _ in
                 try await clock.sleep(for: .seconds(seconds))
                 #expect(service.failures[.bus] != nil)
+                #expect(service.reportForOperators().failing == (changes.isEmpty ? [] : ["bus"]))
                 bus.connect()
                 try await clock.sleep(for: .seconds(10))
                 #expect(observer.changes.all == changes)
