@@ -92,6 +92,7 @@ final class LoadOperation: Sendable {
     ///   - cache: The cache.
     ///   - requests: The keys, at least one.
     ///   - options: Options of the entries that the loader may replace.
+    ///   - isWarming: Whether stale values of the tier are replaced before the operation ends.
     ///   - loader: Loads the keys.
     init(
         for cache: any ErasedCache,
