@@ -17,7 +17,7 @@ final class DatabaseFeed: Sendable {
         /// All pages since the last one that was taken, or the failure after which pages are missing.
         fileprivate let inbox = Mutex<Result<ChangePage, any Error>?>(nil)
         fileprivate let news = Wakeup()
-        /// Whether it has asked for a page. An earlier poll would not cover the addition of its triggers.
+        /// Whether it has asked for a page; an earlier poll would not cover the addition of its triggers.
         fileprivate let isReading = Atomic(false)
 
         fileprivate init(to tables: [WatchedTable]) { self.tables = tables }

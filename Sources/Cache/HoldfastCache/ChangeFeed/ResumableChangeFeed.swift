@@ -19,7 +19,7 @@ package protocol ChangeLog: Sendable {
 
     /// Waits for the next poll, which subscriptions can share, and returns what was committed since the last call.
     ///
-    /// - Parameter position: That of the last call; `nil` for the first one, which returns ``TableChanges/unknown``.
+    /// The first call has no position, and returns ``TableChanges/unknown``.
     func poll(after position: FeedPosition?) async throws -> FeedBatch
 
     /// Returns what was committed since any position; without one, ``TableChanges/unknown``.
