@@ -24,14 +24,15 @@ extension HealthVerdict {
             guard let first = symptoms.first?.process else { continue }
             let locks = Set(processes.flatMap { ($0.calls?[kind]?.locks ?? [:]).filter(\.value.isFailing).keys })
                 .sorted()
-            self.add(
+            var problem = HealthProblem(
                 kind == CallKind.acquisition.name ? .requestsFail : .callsFail,
                 of: locks.count == 1 ? .lock(locks[0]) : .process(first),
                 saying: "\(Self.title(of: kind)) \(symptoms.summary)" + (locks.first.map { ", as for '\($0)'" } ?? ""),
-                next: "read the log of \(first)",
-                failures: symptoms.failures(of: CallKind(name: kind)),
-                cause: symptoms.cause(of: CallKind(name: kind))
+                next: "read the log of \(first)"
             )
+            problem.failures = symptoms.failures(of: CallKind(name: kind))
+            problem.cause = symptoms.cause(of: CallKind(name: kind)) ?? problem.cause
+            self.add(problem)
         }
     }
 
@@ -58,14 +59,15 @@ extension HealthVerdict {
             case .writeBehind: next += "the changes of \(first) wait in its queue"
             default: next = "look up the error in the manual; the callers in \(first) get its message"
             }
-            self.add(
+            var problem = HealthProblem(
                 kind == .load ? .loadsFail : .callsFail,
                 of: .cache(cache),
                 saying: "\(Self.title(of: name)) of the cache '\(cache)' \(symptoms.summary)",
-                next: next,
-                failures: failures,
-                cause: symptoms.cause(of: kind)
+                next: next
             )
+            problem.failures = failures
+            problem.cause = symptoms.cause(of: kind)
+            self.add(problem)
         }
     }
 

@@ -124,7 +124,9 @@ extension HealthVerdict {
                 case CachePart.reports.description: (.partFailing, "has failed to answer operators")
                 default: (.partFailing, "has a problem with: \(part)")
                 }
-            self.add(kind, of: .process(name), saying: "\(name) \(text)", next: next, cause: Self.causes[part])
+            var problem = HealthProblem(kind, of: .process(name), saying: "\(name) \(text)", next: next)
+            problem.cause = Self.causes[part] ?? problem.cause
+            self.add(problem)
         }
         self.judgeIncidents(of: process)
         if process.omitted > 0 {

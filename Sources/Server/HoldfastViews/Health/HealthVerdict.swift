@@ -125,12 +125,10 @@ package struct HealthVerdict: Sendable {
         of subject: HealthProblem.Subject,
         saying summary: String,
         next: String,
-        failures: Int = 1,
-        cause: HealthProblem.Cause? = nil
+        failures: Int = 1
     ) {
         var problem = HealthProblem(kind, of: subject, saying: summary, next: next)
         problem.failures = failures
-        if let cause { problem.cause = cause }
         self.add(problem)
     }
 
