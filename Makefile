@@ -153,7 +153,7 @@ chaos: ## Check safety under random faults, progress while one server fails, and
 
 # Only the service is optimised; its clients, its judge and `holdfast serve` share the build of `make traits`.
 soak: ## Judge a service that uses all parts together, under faults and pressure (ONLY=postgres,redis,redlock,zookeeper, DAYS=, PRESSURE=, SEED=, DURATION=, FROM=commit, WRITE=yes)
-	@.ci/bootstrap $(LIBRARIES) $(COMPRESSIONS) redis-server postgresql $(ZOOKEEPER)
+	@.ci/bootstrap $(LIBRARIES) $(COMPRESSIONS) redis-server postgresql pgbouncer $(ZOOKEEPER)
 	@.ci/say .build-soak "compiling the service and its judge" "25 minutes"
 	@$(COMPILE) Tests/Chaos/Soak/compile "$(FROM)" .ci/quietly $(SWIFT) build -c release -debug-info-format none \
 		$(UNCHECKED)

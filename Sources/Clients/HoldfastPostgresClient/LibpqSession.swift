@@ -18,6 +18,7 @@ package final class LibpqSession: PostgresSession {
         var caller: CheckedContinuation<Outcome, Never>?
         var hasUnsent = false
         var end: PostgresFailure?
+        var isRetired = false
         /// Set from the end of a session with a statement in progress, until the thread has dealt with that.
         var cancellation: CancelRequests.Pending?
         var onNotification: [String: @Sendable () -> Void] = [:]
@@ -68,7 +69,7 @@ package final class LibpqSession: PostgresSession {
 
     deinit { for end in [self.wakeUp.reading, self.wakeUp.writing] { _ = HoldfastSystem.close(end) } }
 
-    package var isClosed: Bool { self.state.withLock { $0.end != nil } }
+    package var isClosed: Bool { self.state.withLock { $0.end != nil || $0.isRetired } }
 
     package func query(_ statement: String) async throws -> [String] {
         try await self.run(PostgresStatement(statement, usesPathOfRole: true))
@@ -146,8 +147,19 @@ package final class LibpqSession: PostgresSession {
 
     private func wake() { _ = unsafe write(self.wakeUp.writing, [UInt8(1)], 1) }
 
+    /// Has the pool replace the session, and lets its call in progress finish.
+    ///
+    /// Behind a pooler, that call may already run on the new primary. A session that listens ends at once.
+    func retire() {
+        let isListening = self.state.withLock { state in
+            state.isRetired = true
+            return !state.onNotification.isEmpty
+        }
+        if isListening { self.end(PostgresFailure("another server has taken over at this address")) }
+    }
+
     /// Ends the session, and fails its statement.
-    func end(_ failure: PostgresFailure) {
+    private func end(_ failure: PostgresFailure) {
         // From now on, only the thread uses the connection.
         let last = self.state.withLock { state in
             let cancellation = state.connection?.isBusy == true ? CancelRequests.Pending() : state.cancellation

@@ -11,7 +11,7 @@ import Synchronization
 /// And libpq stops at a host that refuses the login, so the search begins again after that one.
 ///
 /// An address can come to lead to another primary while the former one stays up. So the newest login decides where the
-/// sessions belong, and ends those of another server. ``checkIfDue()`` makes a login when there was none for a while.
+/// sessions belong, and retires those of another server. ``checkIfDue()`` makes a login when there was none for a while.
 final class PrimarySearch: Sendable {
     /// The servers to try, from the URL, the environment and the service file.
     struct Plan {
@@ -84,7 +84,7 @@ final class PrimarySearch: Sendable {
         return plan
     }
 
-    /// Logs in, and ends the sessions of other servers.
+    /// Logs in, and retires the sessions of other servers.
     ///
     /// - Parameters:
     ///   - plan: The servers.
@@ -102,7 +102,7 @@ final class PrimarySearch: Sendable {
             state.members = members.filter { $0.session != nil && $0.serverStart == start }
             return members.filter { $0.serverStart != start }.compactMap(\.session)
         }
-        for session in leftBehind { session.end(PostgresFailure("another server has taken over at this address")) }
+        for session in leftBehind { session.retire() }
         return login.connection
     }
 

@@ -8,7 +8,7 @@ import PostgresTestSupport
 final class PostgresDeployment: Deployment {
     let title: String
     let ports: [UInt16]
-    private var primary: PostgresServer
+    private(set) var primary: PostgresServer
     private var standby: PostgresServer
     /// Whether the former primary has yet to become the standby; clients do not wait for that.
     private var lacksStandby = false

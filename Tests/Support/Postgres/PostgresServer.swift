@@ -197,8 +197,8 @@ package final class PostgresServer: Sendable {
         try await self.process.start()
     }
 
-    /// Starts a PgBouncer in transaction mode in front of the server.
-    package func pooler() async throws -> TestServer {
+    /// Starts a PgBouncer in transaction mode in front of the server, with that many connections for each role.
+    package func pooler(roles: [String] = [role], connections: Int = 8) async throws -> TestServer {
         try await TestServer(scheme: "pgbouncer") { port, directory in
             let settings = """
                 [databases]
@@ -210,7 +210,7 @@ package final class PostgresServer: Sendable {
                 auth_type = scram-sha-256
                 auth_file = \(directory)/users
                 pool_mode = transaction
-                default_pool_size = 8
+                default_pool_size = \(connections)
                 max_client_conn = 900
                 server_login_retry = 1
                 log_connections = 0
@@ -218,7 +218,7 @@ package final class PostgresServer: Sendable {
 
                 """
             try TestServer.write(settings, to: "\(directory)/pgbouncer.ini")
-            try TestServer.write("\"\(Self.role)\" \"\(Self.role)-secret\"\n", to: "\(directory)/users")
+            try TestServer.write(roles.map { "\"\($0)\" \"\($0)-secret\"\n" }.joined(), to: "\(directory)/users")
             return Self.unprivileged(in: directory) + [try TestServer.find("pgbouncer"), "\(directory)/pgbouncer.ini"]
         }
     }

@@ -46,11 +46,14 @@ struct Monitor: Sendable {
     private let port: ReservedPort
     private let fleet: Fleet
     private let database: Administrator
+    /// Whether a connection of the server belongs to one process, which it does not behind a pooler.
+    private let countsConnections: Bool
 
     init(program: String, beside fleet: Fleet, on servers: Servers, directory: String) throws {
         self.port = try ReservedPort()
         self.fleet = fleet
         self.database = servers.database
+        self.countsConnections = servers.pooler == nil
         let alerts = try Logs(directory: directory).makeAlertCommand()
         let command = [program, "serve", "--listen", "127.0.0.1:\(self.port.number)", "--alerts-command", alerts]
         // The replicas install and migrate the tables.
@@ -95,6 +98,7 @@ struct Monitor: Sendable {
     }
 
     @Sendable private func recordConnections() async {
+        guard self.countsConnections else { return }
         let sessions = "pg_stat_activity WHERE usename = 'app' GROUP BY application_name"
         // During a fault there is nothing to count.
         for row in (try? await self.database.rows("count(*), application_name", from: sessions)) ?? [] {

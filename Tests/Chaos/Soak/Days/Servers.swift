@@ -31,6 +31,8 @@ final class Servers {
     let network: StoreNetwork
     private let days: Soak.Days
     private let postgres: PostgresDeployment
+    /// What stands before PostgreSQL on the orderly day, if that day fails it over.
+    let pooler: PausingPooler?
     private let redis: DistantRedis?
     let zookeeper: DistantZooKeeper?
 
@@ -40,13 +42,14 @@ final class Servers {
             "pg_stat_statements.max=100000", "max_connections=150",
         ]
         self.postgres = try await PostgresDeployment(isPooled: false, settings: settings)
+        self.pooler = store == .postgres && days == .orderly ? try await PausingPooler(before: self.postgres) : nil
         self.redis = store == .postgres ? nil : try await DistantRedis(isRedlock: store == .majority)
         self.zookeeper = store == .zookeeper ? try await DistantZooKeeper() : nil
         let proxied = days == .pressure ? self.postgres.ports : []
         let network = try self.redis?.network ?? StoreNetwork(to: proxied, roundTrip: .zero)
         self.network = StoreNetwork(network, and: self.zookeeper?.network)
         self.days = days
-        self.database = Administrator(url: Self.url(of: self.postgres, as: "postgres") + "&timeout=60s")
+        self.database = Administrator(url: Self.url(at: self.postgres.hosts(self.postgres.ports), as: "postgres") + "&timeout=60s")
         try await self.settle()
         try await self.database.run(Self.schema(rows: days == .pressure ? Self.longTail.upperBound : Self.rows))
     }
@@ -85,13 +88,14 @@ final class Servers {
             """
     }
 
-    private static func url(of postgres: PostgresDeployment, as role: String) -> String {
-        "postgres://\(role):\(role)-secret@\(postgres.hosts(postgres.ports))/shop?target_session_attrs=primary"
+    private static func url(at hosts: String, as role: String) -> String {
+        "postgres://\(role):\(role)-secret@\(hosts)/shop?target_session_attrs=primary"
     }
 
     /// Returns the variables of a process, whose name its connections to PostgreSQL show.
     func environment(of process: String, installs: Bool = true) -> [String] {
-        let ports = self.hasLocksInDatabase && self.days == .pressure ? self.network.ports : self.postgres.ports
+        let portsOfShop = self.pooler.map { [$0.server.port] } ?? self.postgres.ports
+        let ports = self.hasLocksInDatabase && self.days == .pressure ? self.network.ports : portsOfShop
         let feed =
             "postgres://app:app-secret@\(self.postgres.hosts(ports))/shop?application_name=\(process)"
             + (installs ? "" : "&install=no")
@@ -99,7 +103,7 @@ final class Servers {
         let stores = self.zookeeper?.url.map { ["HOLDFAST_STORE=\($0)", "HOLDFAST_CACHES_STORE=\(url)"] }
         return (stores ?? ["HOLDFAST_STORE=\(url)"]) + [
             "FEED=\(feed)", "DAYS=\(self.days.rawValue)",
-            "DATABASE=\(Self.url(of: self.postgres, as: "shop"))",
+            "DATABASE=\(Self.url(at: self.postgres.hosts(portsOfShop), as: "shop"))",
         ]
     }
 
@@ -117,7 +121,7 @@ final class Servers {
 
     /// What an operator does to take a primary or a leader out of service; Redlock has neither.
     var plannedFailovers: [ServerFault] {
-        guard let redis = self.redis else { return [self.postgres.switchover] }
+        guard let redis = self.redis else { return [self.pooler?.switchover ?? self.postgres.switchover] }
         return (self.zookeeper?.restartsOfLeader ?? []) + (redis.redlock == nil ? [redis.handOver] : [])
     }
 

@@ -2,6 +2,7 @@
 
 import Holdfast
 import HoldfastPostgres
+import HoldfastPostgresClient
 import HoldfastTestSupport
 import HoldfastTesting
 import PostgresTestSupport
@@ -30,6 +31,25 @@ struct EndpointTests {
             }
             #expect(held.contains("last"))
         }
+    }
+
+    @Test(.row("P10"))
+    func `a statement in progress gets its reply, and the next ones go to the new primary`() async throws {
+        let old = try await PostgresServer()
+        let new = try await PostgresServer()
+        let endpoint = try FaultProxy(to: old.port, isFramed: false)
+        let pool = try PostgresPool(url: old.url(through: [endpoint.port]))
+        let blocker = try await old.session()
+        _ = try await blocker.send("SELECT pg_advisory_lock(1)")
+        async let blocked = pool.query("SELECT inet_server_port()::text FROM pg_advisory_xact_lock(1)")
+        try await eventually { try await old.execute("SELECT 1 FROM pg_locks WHERE NOT granted") == ["1"] }
+
+        endpoint.leadNewConnections(to: new.port)
+        let port = "SELECT inet_server_port()::text"
+        #expect(try await pool.query(port) == ["\(new.port)"])
+        blocker.close()
+        #expect(try await blocked == ["\(old.port)"])
+        for _ in 0..<5 { #expect(try await pool.query(port) == ["\(new.port)"]) }
     }
 
     @Test(.row("P10"))
