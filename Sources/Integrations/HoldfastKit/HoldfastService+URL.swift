@@ -65,8 +65,7 @@ extension HoldfastService {
     /// let holdfast = try HoldfastService(url: "zookeeper://z1,z2,z3/locks", cachesURL: "redis://cache")
     /// ```
     ///
-    /// The store of the locks also lets one process load a key for all. On ZooKeeper, loads use a short session of their
-    /// own for that.
+    /// The store of the caches also lets one process load a key for all.
     ///
     /// - Parameters:
     ///   - url: The URL of the locks and jobs, as for ``init(url:logger:metrics:clock:configuration:)``.

@@ -34,6 +34,9 @@ extension ServiceParts {
     }
 
     private static func make(forCaches text: String, clock: any LeaseClock) throws -> ServiceParts {
+        guard URLText.trimmed(text) != "none" else {
+            throw LockError(.invalidArgument, "only the commands take 'none'; for a service, leave this URL out")
+        }
         let url = try Self.read(text, forms: Self.formsOfCaches)
         switch url {
         case .sqlite, .zookeeper:

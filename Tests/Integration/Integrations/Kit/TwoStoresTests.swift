@@ -49,6 +49,11 @@ struct TwoStoresTests {
         #expect(error?.message.hasPrefix("the second URL") == true)
     }
 
+    @Test func `a service says why it refuses the word that hides the caches from a command`() {
+        let error = #expect(throws: LockError.self) { try HoldfastService(url: "memory:", cachesURL: "none") }
+        #expect(error?.message.hasSuffix("only the commands take 'none'; for a service, leave this URL out") == true)
+    }
+
     @Test func `two lock stores of one kind are told apart by their servers`() async throws {
         let servers = try await [RedisServer(), RedisServer()]
         defer { for server in servers { server.kill() } }
