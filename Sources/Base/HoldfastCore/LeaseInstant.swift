@@ -11,21 +11,24 @@ package struct LeaseInstant: Sendable, Hashable, Comparable {
     private static let epoch = ContinuousClock.now
 
     /// The time since the epoch.
-    @usableFromInline let attoseconds: Int128
+    ///
+    /// It is no `Int128`, for the reason given at ``SplitUInt128``.
+    @usableFromInline let sinceEpoch: Duration
 
-    @inlinable init(attoseconds: Int128) { self.attoseconds = attoseconds }
+    /// The same time as a number, because the compiler cannot inline the operators of `Duration`.
+    @inlinable var attoseconds: Int128 { self.sinceEpoch.attoseconds }
+
+    @inlinable init(attoseconds: Int128) { self.sinceEpoch = Duration(attoseconds: attoseconds) }
 
     /// Converts an instant of a clock.
-    package init(_ instant: ContinuousClock.Instant) { self.attoseconds = Self.epoch.duration(to: instant).attoseconds }
+    package init(_ instant: ContinuousClock.Instant) { self.sinceEpoch = Self.epoch.duration(to: instant) }
 
     /// The current time of the system's clock.
     @inline(never)
     package static var now: LeaseInstant { LeaseInstant(ContinuousClock.now) }
 
     /// The same instant in the form of the standard library.
-    package var clockInstant: ContinuousClock.Instant {
-        Self.epoch.advanced(by: Duration(attoseconds: self.attoseconds))
-    }
+    package var clockInstant: ContinuousClock.Instant { Self.epoch.advanced(by: self.sinceEpoch) }
 
     /// Returns the instant after a duration.
     @inlinable
@@ -38,6 +41,10 @@ package struct LeaseInstant: Sendable, Hashable, Comparable {
     package func duration(to other: LeaseInstant) -> Duration {
         Duration(attoseconds: other.attoseconds - self.attoseconds)
     }
+
+    /// Returns whether two instants are the same.
+    @inlinable
+    package static func == (left: LeaseInstant, right: LeaseInstant) -> Bool { left.attoseconds == right.attoseconds }
 
     /// Compares two instants.
     @inlinable

@@ -2,7 +2,8 @@
 
 #if Encryption
 import Crypto
-import CryptoExtras
+import HoldfastCore
+import _CryptoExtras
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials
@@ -17,12 +18,12 @@ import Foundation
 struct ExtendedNonceKey: Sendable {
     let key: SymmetricKey
     /// The subkey of CMAC that is combined with a complete last block.
-    private let k1: UInt128
+    private let k1: SplitUInt128
 
     init(_ key: SymmetricKey) throws {
         let l = try Self.encrypted(0, with: key)
         self.key = key
-        self.k1 = l << 1 ^ (l >> 127 == 0 ? 0 : 0b1000_0111)
+        self.k1 = SplitUInt128(l << 1 ^ (l >> 127 == 0 ? 0 : 0b1000_0111))
     }
 
     /// The key for AES-256-GCM that belongs to the first 12 bytes of a nonce.
@@ -32,8 +33,8 @@ struct ExtendedNonceKey: Sendable {
         let m1 = 0x0001_5800 << 96 | start
         let m2 = 0x0002_5800 << 96 | start
         let halves = (
-            try Self.encrypted(m1 ^ self.k1, with: self.key).bigEndian,
-            try Self.encrypted(m2 ^ self.k1, with: self.key).bigEndian
+            try Self.encrypted(m1 ^ self.k1.value, with: self.key).bigEndian,
+            try Self.encrypted(m2 ^ self.k1.value, with: self.key).bigEndian
         )
         return withUnsafeBytes(of: halves) { SymmetricKey(data: $0) }
     }

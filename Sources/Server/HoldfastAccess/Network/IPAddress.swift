@@ -1,17 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastCore
 import HoldfastSystem
 
 /// The address of a machine, IPv4 or IPv6.
 ///
 /// A server that listens on both reports IPv4 callers as `::ffff:10.0.0.1`. This is the same address as `10.0.0.1`.
 public struct IPAddress: Sendable, Hashable {
+    private let words: SplitUInt128
+
     /// The bits of the address; those of an IPv4 address are `::ffff:0:0` and the four bytes.
-    let bits: UInt128
+    var bits: UInt128 { self.words.value }
 
-    private static let mappedPrefix: UInt128 = 0xFFFF
-
-    init(bits: UInt128) { self.bits = bits }
+    init(bits: UInt128) { self.words = SplitUInt128(bits) }
 
     /// Reads an address as it is usually written; `nil` for any other string.
     ///
@@ -31,13 +32,13 @@ public struct IPAddress: Sendable, Hashable {
         let isIPv6 = address.utf8.contains(UInt8(ascii: ":"))
         guard isIPv6 || numbers.count == 4, inet_pton(AF_INET6, isIPv6 ? address : "::ffff:\(address)", &bigEndian) == 1
         else { return nil }
-        self.bits = UInt128(bigEndian: bigEndian)
+        self.words = SplitUInt128(UInt128(bigEndian: bigEndian))
         // Only link-local addresses have zones.
         guard parts.count == 1 || !parts[1].isEmpty && self.bits >> 118 == 0xFE80 >> 6 else { return nil }
     }
 
     /// Whether this is an IPv4 address.
-    public var isIPv4: Bool { self.bits >> 32 == Self.mappedPrefix }
+    public var isIPv4: Bool { self.bits >> 32 == 0xFFFF }
 }
 
 extension IPAddress: CustomStringConvertible {
