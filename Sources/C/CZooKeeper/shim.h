@@ -34,8 +34,8 @@ static inline void hf_zk_close_new_pipes(const unsigned char *used) {
     }
 }
 
-// The library has no function that returns its socket or leaves a server. From 3.6 on, a handle begins with a pointer
-// to a zsock_t, which the public header describes.
+// The library has no function that returns its socket or leaves a server. A handle begins with a pointer to a zsock_t,
+// which the public header describes. ZooKeeperClientVersion refuses the versions for which nobody has checked that.
 
 /// Returns the descriptor of a handle's socket, or -1. The library's thread can close it at any time.
 static inline int hf_zk_socket(zhandle_t *handle) {

@@ -142,11 +142,18 @@ public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sen
 
     /// Validates the settings.
     ///
+    /// - Parameter canMeasure: Whether the sizes of entries can be estimated.
     /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument``.
-    func validate() throws(CacheError) {
+    func validate(canMeasure: Bool = RuntimeType.isUnderstood) throws(CacheError) {
         guard self.capacity.limit > 0 else { throw CacheError(.invalidArgument, "capacity must be above zero") }
         if self.capacity.unit == .weight, self.weigher == nil {
             throw CacheError(.invalidArgument, "a capacity by weight needs a weigher")
+        }
+        if self.capacity.isBytes, self.weigher == nil, !canMeasure {
+            throw CacheError(
+                .invalidArgument,
+                "a capacity in bytes needs a weigher here: Holdfast does not know how this Swift runtime describes types"
+            )
         }
         let count = self.shardCount
         guard count > 0, count & (count - 1) == 0, count <= 1024, count <= self.capacity.limit else {

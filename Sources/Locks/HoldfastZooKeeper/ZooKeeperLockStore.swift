@@ -90,8 +90,9 @@ public final class ZooKeeperLockStore: LockStore {
     /// Creates a store without connecting.
     ///
     /// - Parameter configuration: The address and the settings.
-    /// - Throws: ``LockError`` if a setting is out of range.
+    /// - Throws: ``LockError`` if a setting is out of range, or if Holdfast does not know the version of libzookeeper.
     public init(configuration: ZooKeeperConfiguration) throws {
+        try ZooKeeperClientVersion.check()
         try configuration.check()
         var generator = SystemRandomNumberGenerator()
         self.configuration = configuration

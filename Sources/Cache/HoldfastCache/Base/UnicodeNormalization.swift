@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-@_spi(_Unicode) package import Swift
-
 /// Unicode forms of strings that are equal in Swift and differ in their bytes, such as `é` as one scalar or two.
 ///
 /// A shared tier compares bytes, so equal strings need a common form: normalization form C, which most strings have
@@ -15,9 +13,9 @@ package enum UnicodeNormalization {
     /// The common form of a string.
     package static func nfc(_ text: String) -> String {
         guard text.utf8.contains(where: { $0 >= Self.combining }) else { return text }
-        var common = String.UnicodeScalarView()
-        for scalar in text._nfc { common.append(scalar) }
-        return String(common)
+        // Only the whole of Foundation has a documented call. This one is in the standard library's stable interface, and
+        // gives the bytes by which Swift compares strings.
+        return String(decoding: text._nfcCodeUnits, as: UTF8.self)
     }
 
     /// The common form of a string, and the string itself if it has another form.

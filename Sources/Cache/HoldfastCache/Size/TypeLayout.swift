@@ -49,6 +49,7 @@ final class TypeLayout: Sendable {
 
     /// The layout of the values of a type; for a class, that of a reference.
     static func of(_ type: Any.Type) -> TypeLayout {
+        guard RuntimeType.isUnderstood else { return TypeLayout(parts: [Part(offset: 0, kind: .unreadable)], size: 0) }
         if let known = Self.values.withLock({ $0[ObjectIdentifier(type)] }) { return known }
         let layout = TypeLayout(parts: Self.parts(of: RuntimeType(type), at: 0), size: RuntimeType(type).size)
         Self.values.withLock { $0[ObjectIdentifier(type)] = layout }

@@ -132,6 +132,16 @@ struct ConfigurationTests {
         #expect(error?.code == .invalidArgument)
     }
 
+    @Test("A library whose handle nobody has checked is refused", arguments: ["3.6.4", "3.10.0", "3.70.1", "4.0.0", ""])
+    func unknownLibrary(version: String) throws {
+        let error = #expect(throws: LockError.self) { try ZooKeeperClientVersion.check(version) }
+        #expect(error?.code == .unsupported)
+        #expect(error?.message.contains("libzookeeper \(version), and Holdfast knows only 3.7 to 3.9") == true)
+    }
+
+    @Test("A known library is accepted", arguments: ["3.7.0", "3.8.4", "3.9.6", ZooKeeperClientVersion.text])
+    func knownLibrary(version: String) throws { try ZooKeeperClientVersion.check(version) }
+
     @Test("The layouts of others have only their modes")
     func modes() throws {
         let own = try ZooKeeperLockStore(url: "zookeeper://h")
