@@ -15,18 +15,29 @@ struct holdfast_reader {
     void *context;
     size_t line_limit;
     size_t string_limit;
+    int has_seen_resp3;
 };
 
-// The object functions must not return NULL, which means "out of memory"; the objects themselves are the callbacks'.
+// An object function that returns NULL ends the parsing with "out of memory". The objects themselves are the callbacks'.
 static char object;
 
 static holdfast_reader *owner(const redisReadTask *task) { return task->privdata; }
 
+// hiredis 1 also parses RESP3, which is never asked for. A push message of RESP3 must not pass for the reply to a command.
+static void *refuse(const redisReadTask *task) {
+    owner(task)->has_seen_resp3 = 1;
+    return NULL;
+}
+
 static void *create_string(const redisReadTask *task, char *bytes, size_t length) {
     holdfast_reader *self = owner(task);
-    holdfast_reader_kind kind = HOLDFAST_READER_STRING;
-    if (task->type == REDIS_REPLY_STATUS) kind = HOLDFAST_READER_STATUS;
-    if (task->type == REDIS_REPLY_ERROR) kind = HOLDFAST_READER_ERROR;
+    holdfast_reader_kind kind;
+    switch (task->type) {
+    case REDIS_REPLY_STRING: kind = HOLDFAST_READER_STRING; break;
+    case REDIS_REPLY_STATUS: kind = HOLDFAST_READER_STATUS; break;
+    case REDIS_REPLY_ERROR: kind = HOLDFAST_READER_ERROR; break;
+    default: return refuse(task);
+    }
     self->callbacks.on_string(self->context, kind, bytes, length);
     return &object;
 }
@@ -36,6 +47,7 @@ static void *create_array(const redisReadTask *task, size_t count) {
 #else
 static void *create_array(const redisReadTask *task, int count) {
 #endif
+    if (task->type != REDIS_REPLY_ARRAY) return refuse(task);
     holdfast_reader *self = owner(task);
     self->callbacks.on_array(self->context, (long long)count);
     return &object;
@@ -56,18 +68,16 @@ static void *create_nil(const redisReadTask *task) {
 static void free_object(void *unused) { (void)unused; }
 
 #if HIREDIS_MAJOR >= 1
-// RESP3 is never asked for; should a server send it all the same, it comes out as text or a number.
 static void *create_double(const redisReadTask *task, double value, char *bytes, size_t length) {
     (void)value;
-    holdfast_reader *self = owner(task);
-    self->callbacks.on_string(self->context, HOLDFAST_READER_STRING, bytes, length);
-    return &object;
+    (void)bytes;
+    (void)length;
+    return refuse(task);
 }
 
 static void *create_bool(const redisReadTask *task, int value) {
-    holdfast_reader *self = owner(task);
-    self->callbacks.on_integer(self->context, value);
-    return &object;
+    (void)value;
+    return refuse(task);
 }
 #endif
 
@@ -107,6 +117,7 @@ void holdfast_reader_free(holdfast_reader *self) {
 }
 
 static holdfast_reader_result failure(const holdfast_reader *self) {
+    if (self->has_seen_resp3) return HOLDFAST_READER_PROTOCOL;
     return self->reader->err == REDIS_ERR_OOM ? HOLDFAST_READER_MEMORY : HOLDFAST_READER_PROTOCOL;
 }
 

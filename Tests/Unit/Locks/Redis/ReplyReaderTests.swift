@@ -32,7 +32,13 @@ struct ReplyReaderTests {
     @Test
     func `a line that begins with many digits is not taken for a length`() throws {
         let line = String(repeating: "9", count: 30) + "\nx"
-        #expect(try Self.read("+\(line)\r\n".utf8.map { [$0] }) == [.status(line)])
+        do {
+            let replies = try Self.read("+\(line)\r\n".utf8.map { [$0] })
+            #expect(replies == [.status(line)])
+        } catch {
+            // hiredis 1 refuses the line feed.
+            #expect(error as? ReplyReader.Failure == .notRedis)
+        }
         #expect(Self.failure("$\(Int64.max)\r\n") != nil)
     }
 
@@ -48,6 +54,11 @@ struct ReplyReaderTests {
 
     @Test(arguments: ["HTTP/1.1 400 Bad Request\r\n", "%1\r\n:1\r\n:2\r\n", ":12x\r\n", "\0\0\0\0", "!\r\n"])
     func `what is not RESP2 is refused`(text: String) {
+        #expect(Self.failure(text) == .notRedis)
+    }
+
+    @Test(arguments: [">1\r\n:1\r\n", "~1\r\n:1\r\n", "*1\r\n,1.5\r\n", "#t\r\n", "=5\r\ntxt:a\r\n", "(12\r\n"])
+    func `RESP3 is refused with any version of hiredis`(text: String) {
         #expect(Self.failure(text) == .notRedis)
     }
 
