@@ -84,7 +84,7 @@ final class BusPort: Sendable {
     }
 
     /// Whether messages of other processes arrive.
-    var isListening: Bool { self.listening.load(ordering: .relaxed) }
+    var isListening: Bool { self.listening.load(ordering: .acquiring) }
 
     /// Whether the first attempt to connect is in progress, and nothing has failed.
     var isConnecting: Bool { self.state.withLock { $0.isConnecting && $0.sendError == nil } }
@@ -229,8 +229,8 @@ final class BusPort: Sendable {
             case .listening:
                 onUpdate(.messagesLost(.interruption))
                 self.state.withLock { $0.runError = nil }
-                // From now on entries in memory are served without a check.
-                self.listening.store(true, ordering: .relaxed)
+                // From now on entries in memory are served without a check, so readers must see the update first.
+                self.listening.store(true, ordering: .releasing)
                 self.state.withLock { $0.isConnecting = false }
                 for waiter in self.state.withLock({ $0.waiters }) { waiter.wake(.signal) }
             case .interrupted:
