@@ -36,7 +36,8 @@ extension MemcachedTier {
         _ server: Int,
         body: (MemcachedPool) async throws(MemcachedError) -> Reply
     ) async throws(CacheError) -> Reply {
-        func converted() async throws(CacheError) -> Reply {
+        // Swift 6.2 would make a local function `@concurrent`.
+        nonisolated(nonsending) func converted() async throws(CacheError) -> Reply {
             do throws(MemcachedError) { return try await body(self.client.pools[server]) } catch {
                 throw CacheFailure.error(error)
             }

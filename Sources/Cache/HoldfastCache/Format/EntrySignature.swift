@@ -43,7 +43,7 @@ extension Envelope {
 
     /// All bytes of the entry, after a prefix that no other authenticated data has.
     private func signedBytes(for key: String, in namespace: String) -> [UInt8] {
-        "signature".utf8 + self.context(for: key, in: namespace, form: PackedForm())
-            + self.encoded(for: key, in: namespace)
+        let context = self.context(for: key, in: namespace, form: PackedForm())
+        return Array("signature".utf8) + context + self.encoded(for: key, in: namespace)
     }
 }

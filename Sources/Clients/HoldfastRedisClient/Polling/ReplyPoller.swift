@@ -103,7 +103,7 @@ package final class ReplyPoller: Sendable {
             guard state.loan == nil, let channel = connection.idleChannel else { return }
             // The ends of a Unix socket have no IP addresses, so they are equal too.
             let isLocal = channel.remoteAddress?.ipAddress == channel.localAddress?.ipAddress
-            if isLocal { state.loan = SocketLoan(from: channel) }
+            if isLocal { state.loan = SocketLoan.borrow(from: channel) }
             if state.loan == nil { state.policy.failed() }
             state.isAbandoned = false
             self.isLent.store(state.loan != nil, ordering: .relaxed)

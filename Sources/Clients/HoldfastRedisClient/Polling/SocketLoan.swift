@@ -30,16 +30,21 @@ struct SocketLoan: ~Copyable {
     /// The bytes of commands that the socket did not accept.
     private var unsent: ByteBuffer?
 
-    /// Stops the reads of a channel that expects no replies; must be called on its event loop.
-    ///
-    /// Fails if the channel has no socket or the process has no free file descriptor.
-    init?(from channel: any Channel) {
-        guard let socket = DuplicateSocket(of: channel), let reader = try? ReplyReader(),
-            (try? channel.syncOptions?.setOption(.autoRead, value: false)) != nil
-        else { return nil }
+    private init(socket: DuplicateSocket, channel: any Channel, reader: ReplyReader) {
         self.socket = socket
         self.channel = channel
         self.reader = reader
+    }
+
+    /// Stops the reads of a channel that expects no replies; must be called on its event loop.
+    ///
+    /// - Returns: The loan, or `nil` if the channel has no socket or the process has no free file descriptor.
+    static func borrow(from channel: any Channel) -> SocketLoan? {
+        // As a failable initializer, Swift 6.2.3 would destroy properties that were never set.
+        guard let socket = DuplicateSocket(of: channel), let reader = try? ReplyReader(),
+            (try? channel.syncOptions?.setOption(.autoRead, value: false)) != nil
+        else { return nil }
+        return SocketLoan(socket: socket, channel: channel, reader: reader)
     }
 
     /// Writes commands.

@@ -23,11 +23,10 @@ func lendIfCalled<Argument: Sendable, Result>(
     isolation: isolated (any Actor)? = #isolation,
     to scope: (@escaping @Sendable (Argument) async throws -> Void) async throws -> Void
 ) async throws -> Result? {
-    try await withoutActuallyEscaping(work) { work in
-        let lent = LentWork(work)
-        defer { lent.empty() }
-        try await scope { try await lent.run(with: $0, isolation: isolation) }
-        return lent.result
+    try await LentWork.lend(to: scope) { argument in
+        // A closure that uses the isolated parameter runs on that actor.
+        _ = isolation
+        return try await work(argument)
     }
 }
 
@@ -45,17 +44,37 @@ package func lend<Argument: Sendable, Result>(
 
 /// A closure and its result while a child task runs it.
 private final class LentWork<Argument: Sendable, Result>: @unchecked Sendable {
-    private var work: ((Argument) async throws -> Result)?
-    private(set) var result: Result?
+    /// Swift 6.2.3 crashes at `withoutActuallyEscaping` of a `nonisolated(nonsending)` closure.
+    typealias Work = @concurrent (Argument) async throws -> Result
 
-    init(_ work: @escaping (Argument) async throws -> Result) { self.work = work }
+    private var work: Work?
+    private var result: Result?
 
-    func run(with argument: Argument, isolation: isolated (any Actor)?) async throws {
+    private init(_ work: @escaping Work) { self.work = work }
+
+    /// Lets a scope call the work, and returns the result of the work if the scope has called it.
+    static func lend(
+        to scope: (@escaping @Sendable (Argument) async throws -> Void) async throws -> Void,
+        isolation: isolated (any Actor)? = #isolation,
+        work: Work
+    ) async throws -> Result? {
+        try await withoutActuallyEscaping(work) { work in
+            let lent = LentWork(work)
+            defer { lent.empty() }
+            try await scope { try await lent.run(with: $0, isolation: isolation) }
+            return lent.result
+        }
+    }
+
+    private func run(with argument: Argument, isolation: isolated (any Actor)?) async throws {
         guard let work = self.work.take() else { preconditionFailure("lent work runs once, within its scope") }
         self.result = .some(try await work(argument))
     }
 
-    func empty() { (self.work, self.result) = (nil, nil) }
+    private func empty() {
+        self.work = nil
+        self.result = nil
+    }
 }
 
 /// The result of work, on its way from the child task to the caller.

@@ -48,8 +48,11 @@ public enum RedisPermissions {
         // Escape the special characters of glob patterns.
         let literal = prefix.map { "*?[]\\".contains($0) ? "\\\($0)" : "\($0)" }.joined()
         let keys = prefix.isEmpty ? ["~*"] : ["~\(literal)*", "~hf:{\(literal)*", "~hf:o:*"]
-        return ["resetkeys"] + keys + ["resetchannels", "&hf:c:*", "&__redis__:invalidate", "-@all"]
-            + (isCluster ? Self.commands + Self.clusterCommands : Self.commands).map { "+\($0)" }
-            + (database == 0 ? [] : ["+select"])
+        var rules = ["resetkeys"] + keys
+        rules += ["resetchannels", "&hf:c:*", "&__redis__:invalidate", "-@all"]
+        rules += Self.commands.map { "+\($0)" }
+        if isCluster { rules += Self.clusterCommands.map { "+\($0)" } }
+        if database != 0 { rules.append("+select") }
+        return rules
     }
 }

@@ -253,6 +253,13 @@ final class Session: Sendable {
     /// Removes a listener.
     func ignore(_ key: Int) { self.state.withLock { _ = $0.listeners.removeValue(forKey: key) } }
 
+    /// What a call that needs the connection does next.
+    private enum ConnectionStep {
+        case connected(Connection)
+        case fail(LockError)
+        case wait(mustStart: Bool)
+    }
+
     /// Returns the connection, and establishes one if there is none.
     ///
     /// - Parameter deadline: When to stop waiting.
@@ -260,12 +267,7 @@ final class Session: Sendable {
     /// - Throws: ``LockError`` if there is no connection; nothing was sent then.
     func connect(by deadline: Instant) async throws -> Connection {
         while true {
-            enum Step {
-                case connected(Connection)
-                case fail(LockError)
-                case wait(mustStart: Bool)
-            }
-            let step = self.state.withLock { state -> Step in
+            let step = self.state.withLock { state -> ConnectionStep in
                 switch state.phase {
                 case .connected(let connection): return .connected(connection)
                 case .failed(let error): return .fail(error)

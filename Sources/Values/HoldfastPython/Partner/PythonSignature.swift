@@ -38,8 +38,11 @@ public struct PythonSignature: Sendable, Hashable {
 
     /// Puts the signature before a value.
     func sign(_ value: ArraySlice<UInt8>, key: String) -> [UInt8] {
-        Array("\(self.digest.rawValue):".utf8) + self.code(of: value, key: key, digest: self.digest)
-            + [UInt8(ascii: "_")] + value
+        var signed = Array("\(self.digest.rawValue):".utf8)
+        signed += self.code(of: value, key: key, digest: self.digest)
+        signed.append(UInt8(ascii: "_"))
+        signed += value
+        return signed
     }
 
     /// Returns the value after its signature; `nil` if the signature is missing or wrong.

@@ -74,7 +74,6 @@ struct BusTests {
 
 extension String {
     fileprivate func replacingFirst(_ text: String, with other: String) -> String {
-        guard let range = self.firstRange(of: text) else { return self }
-        return self[..<range.lowerBound] + other + self[range.upperBound...]
+        self.replacing(text, with: other, maxReplacements: 1)
     }
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+// Before Swift 6.3, a test cannot pass values to a process of its own.
+#if compiler(>=6.3)
 #if Metrics
 import Holdfast
 import HoldfastCache
@@ -127,4 +129,5 @@ struct NetworkProfileTests {
         }
     }
 }
+#endif
 #endif

@@ -13,7 +13,7 @@ struct PathLimitTests {
         // Each slash takes four bytes.
         let slashes = String(repeating: "/", count: 500)
         var held: [GrantKey] = []
-        func acquire() async throws {
+        nonisolated(nonsending) func acquire() async throws {
             let request = try Make.request("\(held.count % 100)\(slashes)x", mode: .shared, lease: .seconds(900))
             try #require(try await store.acquire(request).token != nil)
             held.append(request.key)

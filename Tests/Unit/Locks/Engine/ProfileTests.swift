@@ -64,7 +64,7 @@ struct LockProfileTests {
             let writer = try await bench.locks.acquire("a:1", mode: .update)
             async let profile = bench.locks.profile(for: .seconds(10))
             try await bench.clock.settle()
-            async let upgrade = writer.upgrade()
+            async let upgrade: Void = writer.upgrade()
             try await bench.sleep(.seconds(3))
             _ = await reader.release()
             _ = try await upgrade

@@ -16,7 +16,10 @@ struct HashFloodTests {
         mixed = mixed &* 0x94D0_49BB_1331_11EB
         mixed ^= mixed >> 29
         let block = mixed & 504
-        return (0..<4).map { row in (block << 8) | UInt64(row) << 5 | (mixed >> 40) >> UInt64(row * 5) & 31 }
+        return (0..<4).map { (row: UInt64) in
+            let counter: UInt64 = (mixed >> 40) >> (row * 5) & 31
+            return block << 8 | row << 5 | counter
+        }
     }
 
     @Test("popular keys are admitted although all entries have the highest frequency")
