@@ -10,11 +10,12 @@ OUTPUT ?= .build
 BUILD ?= .build
 TRAITS_BUILD ?= .build-traits
 OPTIMISED_BUILD ?= .build-optimised
-# SwiftPM passes the definitions of several traits in random order; without this nearly every build compiles all anew.
-export SWIFT_DETERMINISTIC_HASHING := 1
 
-# Compilers allocate gigabytes; with huge pages they take a tenth less time. Only glibc reads this.
-COMPILE := GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864
+# SwiftPM passes the definitions of several traits in random order; without a fixed order nearly every build compiles all anew.
+# Only builds get that variable, so that tests iterate over dictionaries as production does.
+unexport SWIFT_DETERMINISTIC_HASHING
+# Compilers allocate gigabytes; with huge pages they take a tenth less time. Only glibc reads that setting.
+COMPILE := SWIFT_DETERMINISTIC_HASHING=1 GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.top_pad=67108864
 
 # Subjects of `make test` and `make faults`, such as redis,zookeeper; all when empty.
 ONLY ?=
@@ -33,6 +34,10 @@ DEBUG := $(if $(DEBUG_INFO),-debug-info-format $(DEBUG_INFO))
 TRAITS := $(INDEX) $(UNCHECKED) $(DEBUG) --traits Logging,Metrics,Tracing,ServiceLifecycle,Postgres,ZooKeeper
 
 TESTS := $(TRAITS) --scratch-path "$(BUILD)"
+
+# $(call build-and-test,OPTIONS,OPTIONS OF THE RUN) compiles tests, and runs them without the compiler's variables.
+build-and-test = $(COMPILE) .ci/quietly $(SWIFT) build $(1) --product holdfastPackageTests && \
+	.ci/quietly $(SWIFT) test $(1) --skip-build --disable-xctest $(2)
 
 # Further kinds of tests that `make traits` compiles, such as fault.
 ALSO ?=
@@ -57,7 +62,7 @@ ZOOKEEPER := libzookeeper-java libslf4j-java openjdk-17-jre-headless
 SERVERS := less tmux xz-utils redis-server postgresql pgbouncer memcached nats-server python3-pymemcache $(ZOOKEEPER)
 FAULTS := stunnel4 redis-tools libfaketime openssl openjdk-17-jdk-headless libcurator-recipes-java python3-kazoo python3-redis python3-pip
 
-.PHONY: help demo examples check-examples unit test traits vapor optimised conformance server-faults faults chaos soak check-soak check mutants fuzz sanitize lint api release portability docs check-docs check-manifests format bench bench-cache bench-fleet instructions command program install install-server package clean
+.PHONY: help demo examples check-examples unit packages test traits vapor optimised conformance server-faults faults chaos soak check-soak check mutants fuzz sanitize lint api release oldest platforms portability docs check-docs check-manifests format bench bench-cache bench-fleet instructions command program install install-server package clean
 
 help: ## Say what can be made
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -81,8 +86,11 @@ unit: ## Run the unit tests, which need no server (FILTER=name for some)
 	@HOLDFAST_TESTS=unit $(COMPILE) .ci/quietly $(SWIFT) build $(TESTS) --build-tests
 	@HOLDFAST_TESTS=unit .ci/test $(SWIFT) test $(TESTS) --skip-build
 
-test: ## Run the unit and integration tests (ONLY=redis,… or FILTER=name for some; 20 minutes the first time, then 10)
+# The libraries and servers of `make test`.
+packages:
 	@.ci/bootstrap python3 $(LIBRARIES) $(SERVERS)
+
+test: packages ## Run the unit and integration tests (ONLY=redis,… or FILTER=name for some; 20 minutes the first time, then 10)
 	@.ci/say "$(BUILD)" "compiling the tests" "10 minutes"
 	@HOLDFAST_TESTS=unit,integration $(COMPILE) .ci/quietly $(SWIFT) build $(TESTS) --build-tests
 	@[ -n "$(ONLY)$$HOLDFAST_FILTER" ] || Tests/Documentation/check.py "$(BUILD)/debug/Modules"
@@ -99,18 +107,19 @@ traits: ## Test what needs further packages: macros, Hummingbird, encryption, �
 		$(ZOOKEEPER)
 	@.ci/say "$(TRAITS_BUILD)" "compiling with swift-syntax, hummingbird, swift-crypto and others" "15 minutes"
 	@Tests/Traits/Values/Python/Partners/install
-	@case "$(ONLY)" in "" | *macros*) HOLDFAST_TESTS=plugin $(COMPILE) .ci/quietly $(SWIFT) test $(EXTRAS) --disable-xctest ;; esac
+	@case "$(ONLY)" in "" | *macros*) export HOLDFAST_TESTS=plugin; $(call build-and-test,$(EXTRAS)) ;; esac
 	@HOLDFAST_TESTS=trait,$(ALSO) $(COMPILE) .ci/quietly $(SWIFT) build $(EXTRAS) --build-tests
 	@[ -n "$(ONLY)" ] || Tests/Documentation/check.py "$(TRAITS_BUILD)/debug/Modules" --traits
 	@HOLDFAST_TESTS=trait,$(ALSO) .ci/quietly $(SWIFT) test $(EXTRAS) --skip-build --disable-xctest --filter 'TraitTests\.' \
 		--skip 'BrowserTests|ClientTableTests' --experimental-maximum-parallelization-width 4
 	@[ -n "$(ONLY)" ] || PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Examples/run CacheGuard Shop
 
-VAPOR := --scratch-path .build-vapor --traits Vapor --disable-xctest $(UNCHECKED) $(DEBUG)
+VAPOR := --scratch-path .build-vapor --traits Vapor $(UNCHECKED) $(DEBUG)
 
 vapor: ## Test HoldfastVapor and its example with Vapor and Fluent, which nothing else fetches (30 minutes the first time)
 	@.ci/bootstrap $(LIBRARIES) openssl redis-server postgresql
-	@HOLDFAST_TESTS=vapor $(COMPILE) .ci/release.py --vapor .ci/vapor $(SWIFT) test $(VAPOR)
+	@HOLDFAST_TESTS=vapor .ci/release.py --vapor sh -c '$(COMPILE) $(SWIFT) build $(VAPOR) --build-tests && \
+		.ci/vapor $(SWIFT) test $(VAPOR) --skip-build --disable-xctest'
 
 # Without debug information, and only the modules of HoldfastKit.
 COMPILE_OPTIMISED = HOLDFAST_TESTS=optimised,bench $(COMPILE) .ci/quietly $(SWIFT) build --scratch-path "$(OPTIMISED_BUILD)" -c release \
@@ -124,12 +133,12 @@ optimised: ## Check locks and shared caches on SQLite and Redis in a program tha
 
 conformance: ## Test the page in Chromium, and the server against openapi.yaml, after `make traits`
 	@.ci/bootstrap chromium nginx-light python3-venv
-	@HOLDFAST_TESTS=trait $(COMPILE) .ci/quietly $(SWIFT) test $(EXTRAS) --disable-xctest --filter BrowserTests
+	@export HOLDFAST_TESTS=trait; $(call build-and-test,$(EXTRAS),--filter BrowserTests)
 	@PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Tests/Traits/Server/Server/Conformance/run
 
 server-faults: ## Test the HTTP clients with each store, two servers behind nginx, and alerts in Prometheus, after `make traits` (needs Node 22.18)
 	@.ci/bootstrap golang-go iproute2 nftables prometheus-alertmanager
-	@HOLDFAST_TESTS=trait $(COMPILE) .ci/quietly $(SWIFT) test $(EXTRAS) --disable-xctest --filter ClientTableTests
+	@export HOLDFAST_TESTS=trait; $(call build-and-test,$(EXTRAS),--filter ClientTableTests)
 	@PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" python3 -B Tests/Traits/Server/Server/Clients/proxy.py
 	@PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Tests/Traits/Server/Server/Outage/run
 
@@ -171,7 +180,7 @@ check-soak: ## Run that service on PostgreSQL with the checks that hold at any s
 mutants: ## Plant bugs in a copy of the sources, which `make chaos` must find (ONLY=release,…; WRITE=yes; 20 minutes)
 	@.ci/bootstrap python3 $(LIBRARIES) $(CHAOS_SERVERS)
 	@.ci/say .build-chaos/mutants "compiling a copy of the workers" "4 minutes"
-	@SWIFT="$(SWIFT)" TRAITS="$(TRAITS)" PAGE=$(CHAOS_PAGE) $(COMPILE) python3 Tests/Chaos/mutants.py "$(ONLY)"
+	@SWIFT="$(SWIFT)" TRAITS="$(TRAITS)" PAGE=$(CHAOS_PAGE) python3 Tests/Chaos/mutants.py "$(ONLY)"
 
 fuzz: ## Give generated input to the parsers (ONLY=redis,cron,…; FUZZ_SECONDS=20 for each)
 	@.ci/bootstrap python3 tzdata $(LIBRARIES) libsnappy-dev
@@ -208,6 +217,20 @@ api: ## Compare the public API with the released one, after `make traits`
 release: ## Check the version, the changelog and the API pages, and tag the last commit; pushes nothing (after `make traits`)
 	@HOLDFAST_TESTS=trait,$(ALSO) $(COMPILE) .ci/release.py --tag "$(TRAITS_BUILD)/debug" \
 		.ci/quietly $(SWIFT) build $(EXTRAS) --build-tests
+
+# Hummingbird, async-http-client, swift-nio-ssl and swift-configuration would raise the versions of the other packages.
+OLDEST := --package-path .build-oldest/holdfast --traits Logging,Metrics,Tracing,ServiceLifecycle,Postgres,ZooKeeper,Macros,Encryption,YAML
+
+oldest: export HOLDFAST_TESTS := unit,integration,trait
+oldest: export HOLDFAST_ONLY := engine,connection,rediscache,grdb,access,audit,values,macros,kit
+oldest: ## Test what uses other packages with the lowest versions that the manifest allows and git offers (15 minutes)
+	@.ci/bootstrap python3 $(LIBRARIES) redis-server postgresql $(ZOOKEEPER)
+	@.ci/oldest.py .build-oldest/holdfast $(SWIFT) package $(OLDEST)
+	@$(call build-and-test,$(OLDEST) $(INDEX) $(UNCHECKED) -debug-info-format none,--experimental-maximum-parallelization-width 4)
+
+platforms: ## Test with Swift 6.2, on emulated arm64, and in the images of Setup.md, as root (ONLY=swift-6.2,arm64,images; 80 minutes)
+	@.ci/bootstrap python3 debootstrap
+	@HOLDFAST_ONLY= Tests/Platforms/run $(ONLY)
 
 portability: ## Type-check the libraries and their tests with the headers of macOS and musl, after `make traits` (5 minutes)
 	@.ci/bootstrap python3-pip
@@ -280,4 +303,4 @@ package: program ## Build a Debian package with all that `make install` installs
 	@Packaging/package .build/release/holdfast "$(OUTPUT)"
 
 clean: ## Remove what was built
-	@rm -rf .build .build-chaos .build-soak .build-demo .build-docs .build-tls .build-optimised .build-traits .build-vapor .build-fuzz .build-thread .build-address
+	@rm -rf .build .build-chaos .build-soak .build-demo .build-docs .build-tls .build-oldest .build-optimised .build-platforms .build-traits .build-vapor .build-fuzz .build-thread .build-address

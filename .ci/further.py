@@ -16,6 +16,7 @@ BY_PATH = {
     "vapor": r"Holdfast(Vapor\w*|Web|StoreCommands)/|Integrations/Vapor/|^Examples/VaporShop/",
     "conformance": r"^Sources/Server/|HoldfastServeTool/",
     "portability": r"^Sources/C/|HoldfastSystem/",
+    "oldest": r"^Package\.swift$",
     "instructions": r"Holdfast/(Engine|Lease)/|HoldfastCache/(Memory/|Loading/|Claims/|(Shared)?Cache\.swift)|RedisClient/",
     "fuzz": r"^Tests/Fuzz/|^Sources/.*(Parser|Decoder|Repl(y|ies)|Record|URL|Cron|JSON|Pickle|MessagePack|Snappy|/Format/|BusMessage)",
     "faults redis": r"HoldfastRedis(Client)?/|Faults/Locks/Redis/",
@@ -32,6 +33,7 @@ BY_PATH = {
     "faults optimised": r"^(Package\.swift|Packaging/build)$",
     "faults versions": r"^Sources/.*(\.lua$|RedisError)",
     "faults oldest,newest": r"^Sources/.*\.sql$",
+    "platforms": r"^Tests/Platforms/|^Sources/C/|IsolationBridge|/Size/RuntimeType",
     "chaos": r"^Sources/(Locks|Clients)/|^Tests/Chaos/(?!Soak/)",
     "soak": r"Holdfast(Cache|RedisCache|PostgresCache|KeyValue|Operators|Hummingbird|Web)/|HoldfastViews/Health/|^Tests/Chaos/Soak/",
 }

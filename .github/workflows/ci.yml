@@ -29,22 +29,29 @@ jobs:
       - run: git config --system --add safe.directory '*'
       - run: .ci/run ${{ matrix.part }}
 
+  # These rows have not run yet; `make platforms` stands in for them.
   ubuntu:
-    name: Ubuntu 24.04, Swift ${{ matrix.swift }}
-    runs-on: ubuntu-24.04
+    name: ${{ matrix.runner }}, Swift ${{ matrix.swift }}
+    runs-on: ${{ matrix.runner }}
     container:
       image: swift:${{ matrix.swift }}-noble
       options: --init
-    timeout-minutes: 60
+    timeout-minutes: 90
     strategy:
       fail-fast: false
       matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
         swift: ["6.2", "6.3"]
     steps:
       - uses: actions/checkout@v5
       - run: apt-get update -q && apt-get install -y -q make
+      - run: git config --system --add safe.directory '*'
       # It installs the libraries and the servers that the tests need.
-      - run: make test
+      - if: matrix.swift == '6.3'
+        run: make test
+      # `make test` limits the tests that run at once, which Swift 6.2 cannot do.
+      - if: matrix.swift == '6.2'
+        run: make packages && Tests/Platforms/swift-6.2 .build
 
   vapor:
     name: Vapor

@@ -208,7 +208,7 @@ def compiled(name):
     result = subprocess.run(
         [*command, "--product", "HoldfastChaos"],
         cwd=COPY,
-        env=os.environ | {"HOLDFAST_TESTS": "fault"},
+        env=os.environ | {"HOLDFAST_TESTS": "fault", "SWIFT_DETERMINISTIC_HASHING": "1"},
         capture_output=True,
         text=True,
         check=False,

@@ -59,7 +59,7 @@ def write_package(manifest: str, folder: pathlib.Path) -> None:
     (folder / "Package.swift").write_text(manifest, encoding="utf-8")
 
 
-def try_manifest(manifest: str, resolves_only: bool) -> None:
+def try_manifest(manifest: str, configurations: list[str]) -> None:
     if not manifest.startswith("// swift-tools-version"):
         sys.exit("manifests: this is no whole manifest; name the product and the trait, and link to Docs/Setup.md")
     with tempfile.TemporaryDirectory() as name:
@@ -68,20 +68,23 @@ def try_manifest(manifest: str, resolves_only: bool) -> None:
         write_package(manifest.replace(PLACEHOLDER, make_clone(folder)), package)
         # Unlike `resolve`, this also refuses a product that does not exist.
         run("swift", "package", "show-dependencies", folder=package)
-        if not resolves_only and OUTPUT not in run("swift", "run", folder=package):
-            sys.exit("manifests: the sample of Docs/Setup.md did not print that it holds the lock")
+        for configuration in configurations:
+            if OUTPUT not in run("swift", "run", "--configuration", configuration, folder=package):
+                sys.exit("manifests: the sample of Docs/Setup.md did not print that it holds the lock")
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--resolve-only", action="store_true", help="check the requirement, traits and products; compile nothing")
-    resolves_only = parser.parse_args().resolve_only
+    parser.add_argument("--configuration", action="append", choices=["debug", "release"], help="may be repeated; debug by default")
+    options = parser.parse_args()
+    resolves_only = options.resolve_only
     if not (found := list(manifests())):
         sys.exit(f"manifests: no code block of the docs has {PLACEHOLDER}")
     for location, manifest in found:
         print(f"{location}: trying the manifest", flush=True)
         start = time.monotonic()
-        try_manifest(manifest, resolves_only)
+        try_manifest(manifest, [] if resolves_only else options.configuration or ["debug"])
         print(f"{location}: {'resolved' if resolves_only else 'built and ran'} in {time.monotonic() - start:.0f} s")
 
 
