@@ -236,8 +236,10 @@ struct ConsistencyTests {
     func batch(_ level: CacheOptions.Consistency) throws {
         try simulateNodes(2) { shared, nodes in
             let (row, keys) = (Row(shared.clock), ["a", "b", "c"])
+            let batches = Kept<[String]>()
             @Sendable func read() async throws -> Set<String> {
                 let values = try await nodes[0].cache.values(for: keys, options: nodes[0].options(level)) { keys in
+                    batches.add(keys.sorted())
                     let value = try await row.load()
                     return Dictionary(uniqueKeysWithValues: keys.map { ($0, value) })
                 }
@@ -251,11 +253,14 @@ struct ConsistencyTests {
             try await nodes[1].cache.invalidateAll()
             #expect(try await read() == ["new"])
             #expect(try await early.value == ["old"])
-            #expect(row.loads == 2)
-            // A load releases its locks after its callers have their values.
+            // Locks guard these loads. A load releases them after its callers have their values, and the lock of its
+            // lowest key last, so the next load can get that lock later than the others.
+            let next = batches.all.dropFirst()
+            #expect(next == [keys] || next == [["b", "c"], ["a"]])
             try await shared.clock.settle()
+            let before = batches.all.count
             #expect(try await read() == ["new"])
-            #expect(row.loads == (level == .source ? 3 : 2))
+            #expect(batches.all.dropFirst(before) == (level == .source ? [keys] : []))
         }
     }
 
