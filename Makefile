@@ -225,7 +225,7 @@ oldest: export HOLDFAST_TESTS := unit,integration,trait
 oldest: export HOLDFAST_ONLY := engine,connection,rediscache,grdb,access,audit,values,macros,kit
 oldest: ## Test what uses other packages with the lowest versions that the manifest allows and git offers (15 minutes)
 	@.ci/bootstrap python3 $(LIBRARIES) redis-server postgresql $(ZOOKEEPER)
-	@.ci/oldest.py .build-oldest/holdfast $(SWIFT) package $(OLDEST)
+	@.ci/quietly .ci/oldest.py .build-oldest/holdfast $(SWIFT) package $(OLDEST)
 	@$(call build-and-test,$(OLDEST) $(INDEX) $(UNCHECKED) -debug-info-format none,--experimental-maximum-parallelization-width 4)
 
 platforms: ## Test with Swift 6.2, on emulated arm64, and in the images of Setup.md, as root (ONLY=swift-6.2,arm64,images; 80 minutes)

@@ -221,6 +221,8 @@ struct LifetimeTests {
                 }
             }
             await gate.arrived()
+            // The loader can arrive before its caller has set the timer.
+            try #require(await eventually { clock.nextDeadline == clock.now + .milliseconds(50) })
             clock.advance(by: .milliseconds(50))
             let early = try await caller.value
             #expect(early == "v1")
