@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What the kernel reports about a process: from `/proc/PID/stat` on Linux, from `sysctl` on macOS.
+/// What the kernel reports about a process: from `/proc` on Linux, from `sysctl` on macOS.
 package struct ProcessStatus: Sendable {
     /// The process ID, which on Linux is that in the PID namespace of `/proc`.
     let pid: Int64
@@ -42,7 +42,7 @@ extension ProcessStatus {
 #else
 extension ProcessStatus {
     /// The status of this process, or `nil` if the system does not tell.
-    package static var own: ProcessStatus? { ProcessStatus(file: "/proc/self/stat") }
+    package static var own: ProcessStatus? { SmallFile.link("/proc/self").flatMap { pid_t($0) }.flatMap(Self.init(of:)) }
 
     /// The scope in which process IDs and start times are valid: the PID and time namespaces of this process.
     static var namespace: String? {
@@ -51,10 +51,10 @@ extension ProcessStatus {
     }
 
     /// Reads the status of a process; `nil` if there is none, or if the mount option `hidepid` hides it.
-    package init?(of pid: pid_t) { self.init(file: "/proc/\(pid)/stat") }
-
-    private init?(file: String) {
-        guard let text = SmallFile.text(file), let pid = text.split(separator: " ").first.flatMap({ Int64($0) }),
+    package init?(of pid: pid_t) {
+        // The emulator QEMU makes up `/proc/PID/stat` for its own process, with another start time than other processes read.
+        // They would take a living holder for dead. The file of the main thread comes from the kernel.
+        guard let text = SmallFile.text("/proc/\(pid)/task/\(pid)/stat"),
             // The program's name is in parentheses and can contain any character.
             let end = text.utf8.lastIndex(of: UInt8(ascii: ")"))
         else { return nil }
@@ -64,7 +64,7 @@ extension ProcessStatus {
         else { return nil }
         // If the main thread ends before other threads, the process looks like a zombie but still has several threads.
         let isZombie = (state == UInt8(ascii: "Z") || state == UInt8(ascii: "X")) && threads <= 1
-        self.init(pid: pid, parent: parent, started: started, isZombie: isZombie)
+        self.init(pid: Int64(pid), parent: parent, started: started, isZombie: isZombie)
     }
 }
 #endif
