@@ -27,7 +27,7 @@ def numbers(version: str) -> list[int]:
 
 def copy_package(folder: pathlib.Path) -> None:
     """Renews the copy, so that its pins stay out of the checkout. Files keep their times, and SwiftPM its build."""
-    for name in ("Sources", "Tests", "Examples"):
+    for name in ("Sources", "Tests", "Examples", "Docs"):
         shutil.rmtree(folder / name, ignore_errors=True)
         shutil.copytree(ROOT / name, folder / name, symlinks=True, ignore=shutil.ignore_patterns(".build*"))
     shutil.copy2(ROOT / "Package.swift", folder)

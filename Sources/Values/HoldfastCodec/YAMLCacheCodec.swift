@@ -7,7 +7,7 @@ import Yams
 
 /// A codec that stores values as YAML, for entries that people read and write.
 ///
-/// Anchors and aliases are refused: a few of them can stand for a value that fills the memory. Words such as `no` and `on`
+/// Aliases are refused: a few of them can stand for a value that fills the memory. Words such as `no` and `on`
 /// are written in quotes, because readers of YAML 1.1 take them for booleans.
 public struct YAMLCacheCodec<Value: Codable & Sendable>: CacheCodec {
     /// 7.
@@ -73,30 +73,39 @@ public struct YAMLCacheCodec<Value: Codable & Sendable>: CacheCodec {
     ///
     /// - Parameter bytes: UTF-8.
     /// - Returns: The value.
-    /// - Throws: `DecodingError`, also for anchors.
+    /// - Throws: `DecodingError`, also for aliases.
     public func decode(_ bytes: ArraySlice<UInt8>) throws -> Value {
         let text = String(decoding: bytes, as: UTF8.self)
         guard let node = try Yams.compose(yaml: text) else {
             throw Self.failure("there is no document")
         }
-        guard !Self.hasAnchor(node) else { throw Self.failure("anchors and aliases are not allowed") }
-        return try YAMLDecoder().decode(Value.self, from: node)
+        var seen: Set<Origin> = []
+        guard !Self.hasAlias(node, after: &seen) else { throw Self.failure("anchors and aliases are not allowed") }
+        // Yams 5.0 decodes only from text.
+        return try YAMLDecoder().decode(Value.self, from: text)
     }
 
     private static func failure(_ reason: String) -> DecodingError {
         .dataCorrupted(DecodingError.Context(codingPath: [], debugDescription: reason))
     }
 
-    /// Whether a node or one inside it has an anchor.
+    /// Where a node stands in the text; a mapping begins where its first key does.
+    private struct Origin: Hashable {
+        let line: Int
+        let column: Int
+        let isMapping: Bool
+    }
+
+    /// Whether a node or one inside it is an alias.
     ///
-    /// An alias is the node of its anchor again, so the search ends at the first anchor and never enters one twice.
-    private static func hasAnchor(_ node: Node) -> Bool {
-        if node.anchor != nil { return true }
-        switch node {
-        case .mapping(let mapping): return mapping.contains { Self.hasAnchor($0.key) || Self.hasAnchor($0.value) }
-        case .sequence(let sequence): return sequence.contains(where: Self.hasAnchor)
-        case .scalar, .alias: return false
-        }
+    /// An alias is the node of its anchor again, so it has the origin of an earlier node. The search never enters one twice.
+    private static func hasAlias(_ node: Node, after seen: inout Set<Origin>) -> Bool {
+        // An empty value has no position of its own.
+        guard let mark = node.mark, node.scalar?.string.isEmpty != true else { return false }
+        let origin = Origin(line: mark.line, column: mark.column, isMapping: node.mapping != nil)
+        guard seen.insert(origin).inserted else { return true }
+        let children = node.mapping?.flatMap { [$0.key, $0.value] } ?? node.array()
+        return children.contains { Self.hasAlias($0, after: &seen) }
     }
 }
 #endif

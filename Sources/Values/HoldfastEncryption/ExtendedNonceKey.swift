@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Encryption
-import Crypto
+// The keys of swift-crypto 3 are immutable, but not marked as Sendable.
+@preconcurrency import Crypto
 import HoldfastCore
 import _CryptoExtras
 

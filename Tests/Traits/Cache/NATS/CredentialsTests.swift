@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Encryption
-import Crypto
+@preconcurrency import Crypto
 import HoldfastCache
 import HoldfastNATS
 import HoldfastSystem

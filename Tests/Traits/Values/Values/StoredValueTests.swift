@@ -104,5 +104,16 @@ struct StoredValueTests {
             try YAMLCacheCodec<[String: [String]]>().decode(Array(anchors.utf8)[...])
         }
     }
+
+    @Test(arguments: ["a: [&x y, *x]", "a: &x [y]\nb: *x", "&x a: [y]\nb: [*x]", "a: &x []\nb: *x", "", "# a: [y]"])
+    func `YAML with an alias, or without a document, is refused`(text: String) {
+        #expect(throws: DecodingError.self) { try YAMLCacheCodec<[String: [String]]>().decode(Array(text.utf8)[...]) }
+    }
+
+    @Test func `YAML whose nodes are equal or begin together has no alias`() throws {
+        let text = "- - a:\n    b:\n    c: '*x'\n  - {c: '*x'}\n- [c: '', c: '']"
+        let value = try YAMLCacheCodec<[[[String: String?]]]>().decode(Array(text.utf8)[...])
+        #expect(value == [[["a": nil, "b": nil, "c": "*x"], ["c": "*x"]], [["c": ""], ["c": ""]]])
+    }
 }
 #endif

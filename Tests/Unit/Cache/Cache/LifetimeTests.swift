@@ -228,7 +228,7 @@ struct LifetimeTests {
             #expect(early == "v1")
             gate.open()
             #expect(await eventually { cache.cached("k") == "v2" })
-            #expect(cache.statistics().loads == 1)
+            #expect(await eventually { cache.statistics().loads == 1 })
         }
     }
 
