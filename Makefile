@@ -62,7 +62,7 @@ ZOOKEEPER := libzookeeper-java libslf4j-java openjdk-17-jre-headless
 SERVERS := less tmux xz-utils redis-server postgresql pgbouncer memcached nats-server python3-pymemcache $(ZOOKEEPER)
 FAULTS := stunnel4 redis-tools libfaketime openssl openjdk-17-jdk-headless libcurator-recipes-java python3-kazoo python3-redis python3-pip
 
-.PHONY: help demo examples check-examples unit packages test traits vapor optimised conformance server-faults faults chaos soak check-soak check mutants fuzz sanitize lint api release oldest platforms portability docs check-docs check-manifests format bench bench-cache bench-fleet instructions command program install install-server package clean
+.PHONY: help demo examples check-examples unit packages test traits vapor optimised conformance server-faults faults chaos soak check-soak check mutants fuzz sanitize lint api release oldest platforms portability docs check-docs check-manifests check-tutorial format bench bench-cache bench-fleet instructions command program install install-server package clean
 
 help: ## Say what can be made
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -252,8 +252,12 @@ check-docs: ## Build the API reference without compiling, directly after `make t
 	@.ci/docs.py "$(TRAITS_BUILD)/debug" .build-docs
 
 check-manifests: ## Build and run the first sample of Setup.md with the manifest of the docs, from a clone without tags (RESOLVE_ONLY=yes compiles nothing)
-	@.ci/bootstrap python3 libhiredis-dev libpq-dev libsqlite3-dev
-	@$(COMPILE) python3 -B Tests/Documentation/manifests.py $(if $(filter yes,$(RESOLVE_ONLY)),--resolve-only)
+	@.ci/bootstrap python3 libhiredis-dev libsqlite3-dev
+	@python3 -B Tests/Documentation/manifests.py $(if $(filter yes,$(RESOLVE_ONLY)),--resolve-only)
+
+check-tutorial: ## Follow Docs/Tutorial.md as printed, against a clone of the last commit (3 minutes)
+	@.ci/bootstrap python3 libhiredis-dev libsqlite3-dev redis-server
+	@python3 -B Tests/Documentation/tutorial.py
 
 format: ## Format the sources in place
 	@$(SWIFT) format --in-place --parallel --recursive Sources Tests Benchmarks Package.swift Examples/Sources Examples/VaporShop Examples/Package.swift

@@ -7,10 +7,10 @@
     check.py MODULES PAGE...    these pages
 
 MODULES is the folder of compiled modules, such as .build/debug/Modules. A sample is a block that begins with ```swift; one
-that begins with ```swift manifest is left to manifests.py. The samples of a page share their imports.
+with more on that line is left to manifests.py or tutorial.py, or shows other libraries. The samples of a page share their imports.
 Statements become the body of an asynchronous function; a sample with @main, @Test or an extension stands by itself.
 Context/Common.swift, and Context/PAGE.swift for one page, declare what samples use without saying where it comes from.
-The pages of Docs/Reference.docc share Context/Reference.swift, and README.md shares Context/Vapor.swift.
+The pages of Docs/Reference.docc share Context/Reference.swift.
 Each call of a cache that a page names, in a sample or in its text, must exist on the cache that its first sample creates.
 Samples for Vapor are checked against the stand-ins of Tests/Support/Vapor. The page on Vapor must quote its example unchanged.
 """
@@ -66,8 +66,6 @@ def source(page: pathlib.Path) -> tuple[str, int]:
 def context(page: pathlib.Path) -> list[pathlib.Path]:
     """The files that are compiled with the samples of a page."""
     subject = REFERENCE.stem if REFERENCE in page.parents else page.stem
-    if page == ROOT / "README.md":
-        subject = "Vapor"
     return [file for file in (CONTEXT / "Common.swift", CONTEXT / f"{subject}.swift") if file.exists()]
 
 

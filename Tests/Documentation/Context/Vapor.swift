@@ -34,15 +34,5 @@ func findProduct(_ id: UUID, on database: any Database) async throws -> ProductD
 func pay(for product: ProductDTO, by account: String, on database: any Database) async throws -> Receipt {
     placeholder()
 }
-func pay(_ request: Request, on database: any Database) async throws -> Receipt { placeholder() }
 func writeInvoices(until time: Date, on database: any Database) async throws {}
 func refund(_ payment: UUID, on database: any Database) async throws {}
-
-// MARK: The first sample of the README
-
-struct Report: Codable {}
-
-func sendInvoice(_ number: Int) async throws {}
-func buildReport(for month: String) async throws -> Report { placeholder() }
-func cleanUp(before time: Date) async throws {}
-func serveRequests() async throws {}

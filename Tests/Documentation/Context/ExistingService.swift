@@ -1,0 +1,12 @@
+// SPDX-License-Identifier: Apache-2.0
+
+import Vapor
+
+struct Report: Content {}
+
+let app: Application = placeholder()
+let id = 7
+
+func runImport(_ id: Int) async throws {}
+func cleanUp(on app: Application) async throws {}
+func buildReport(for month: String) async throws -> Report { placeholder() }
