@@ -10,6 +10,21 @@ package import HoldfastSupport
 /// The one verdict on health, which the page, `holdfast top`, `holdfast doctor` and the metrics show.
 ///
 /// A pure function of what was observed. It is "well" only if each part was seen to work, completely and lately.
+///
+/// - Calls of one kind are a problem if over 5 % of them have failed in the last 10 to 20 s, or if the latest call has
+///   failed within a minute.
+/// - A call is slow after 10 s if it waits for a lock, after 1 s if it reads or loads a cache, and otherwise after 5 s.
+///   Its own `waitLimit`, `hardTimeout` or `attemptTimeout` is added while it is open. Standbys, barriers and latches
+///   may wait for any time.
+/// - A caller who gives up counts as a failure if the call was slow, or if callers have waited for 10 s in total without
+///   any success. A `tryWithLock` that finds the lock taken is no failure.
+/// - A queue of slow calls is a problem if it keeps growing. It is also a problem if it has stood still for longer than
+///   it had advanced before, both counted from the arrival of its oldest call.
+/// - A lock is a problem if a request has waited for 10 minutes, or if a holder of 15 minutes blocks a request.
+/// - A job is a problem if it has a failed or missed run, and `retries` or a `missedWindow`.
+/// - A crash is a problem for 10 minutes, or until the program has started again and stays up.
+/// - Different lock stores are critical among the replicas of one program, and a warning between programs. Two SQLite
+///   files are not told apart.
 package struct HealthVerdict: Sendable {
     /// The verdict in one word, from good to bad.
     package enum Status: Sendable, Comparable, CaseIterable {
