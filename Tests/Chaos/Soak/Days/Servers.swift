@@ -49,7 +49,9 @@ final class Servers {
         let network = try self.redis?.network ?? StoreNetwork(to: proxied, roundTrip: .zero)
         self.network = StoreNetwork(network, and: self.zookeeper?.network)
         self.days = days
-        self.database = Administrator(url: Self.url(at: self.postgres.hosts(self.postgres.ports), as: "postgres") + "&timeout=60s")
+        self.database = Administrator(
+            url: Self.url(at: self.postgres.hosts(self.postgres.ports), as: "postgres") + "&timeout=60s"
+        )
         try await self.settle()
         try await self.database.run(Self.schema(rows: days == .pressure ? Self.longTail.upperBound : Self.rows))
     }
