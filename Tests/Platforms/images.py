@@ -18,7 +18,7 @@ import time
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "Tests" / "Documentation"))
-from manifests import PLACEHOLDER, make_clone, manifests  # noqa: E402
+from manifests import PLACEHOLDER, make_clone, manifests
 
 TOOLCHAIN = pathlib.Path(shutil.which("swift") or "swift").resolve().parents[1]
 # What the toolchain itself needs.

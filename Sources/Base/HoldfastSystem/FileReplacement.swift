@@ -13,7 +13,8 @@
 /// The first flush keeps the file complete after a power cut, and the second ensures that it is the new one. The draft
 /// is removed if the value is destroyed without a commit.
 package struct FileReplacement: ~Copyable {
-    private struct Draft: ~Copyable {
+    /// Not private: optimised code of Swift 6.2.3 in other modules can refer to this type, and would not link.
+    package struct Draft: ~Copyable {
         let path: String
         var isRenamed = false
 

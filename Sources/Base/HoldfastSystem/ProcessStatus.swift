@@ -42,7 +42,9 @@ extension ProcessStatus {
 #else
 extension ProcessStatus {
     /// The status of this process, or `nil` if the system does not tell.
-    package static var own: ProcessStatus? { SmallFile.link("/proc/self").flatMap { pid_t($0) }.flatMap(Self.init(of:)) }
+    package static var own: ProcessStatus? {
+        SmallFile.link("/proc/self").flatMap { pid_t($0) }.flatMap(Self.init(of:))
+    }
 
     /// The scope in which process IDs and start times are valid: the PID and time namespaces of this process.
     static var namespace: String? {

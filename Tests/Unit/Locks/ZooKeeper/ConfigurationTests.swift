@@ -132,7 +132,10 @@ struct ConfigurationTests {
         #expect(error?.code == .invalidArgument)
     }
 
-    @Test("A library whose handle nobody has checked is refused", arguments: ["3.6.4", "3.10.0", "3.70.1", "4.0.0", ""])
+    @Test(
+        "A library whose handle nobody has checked is refused",
+        arguments: ["3.6.4", "3.10.0", "3.70.1", "4.0.0", ""]
+    )
     func unknownLibrary(version: String) throws {
         let error = #expect(throws: LockError.self) { try ZooKeeperClientVersion.check(version) }
         #expect(error?.code == .unsupported)
