@@ -4,6 +4,8 @@ import Vapor
 
 struct Report: Content {}
 
+extension Abort { init(_ status: HTTPResponseStatus) { self = placeholder() } }
+
 let app: Application = placeholder()
 let id = 7
 
