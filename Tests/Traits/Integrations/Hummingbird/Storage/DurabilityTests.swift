@@ -103,7 +103,9 @@ struct DurabilityTests {
         let directory = FileManager.default.temporaryDirectory.appending(path: "holdfast-\(UUID())")
         defer { try? FileManager.default.removeItem(at: directory) }
         try await self.check(FileCacheTier(directory: directory.path)) {
-            try FileManager.default.removeItem(at: directory.appending(path: "cache.db"))
+            // Reads look for the file only at intervals, so the tier may not have created it again since the last loss.
+            let file = directory.appending(path: "cache.db")
+            if FileManager.default.fileExists(atPath: file.path) { try FileManager.default.removeItem(at: file) }
         }
     }
 
