@@ -223,7 +223,7 @@ OLDEST := --package-path .build-oldest/holdfast --traits Logging,Metrics,Tracing
 
 oldest: export HOLDFAST_TESTS := unit,integration,trait
 oldest: export HOLDFAST_ONLY := engine,connection,rediscache,grdb,access,audit,values,macros,kit
-oldest: ## Test what uses other packages with the lowest versions that the manifest allows and git offers (15 minutes)
+oldest: ## Test what uses other packages with the lowest versions that the manifest allows and git offers (10 minutes)
 	@.ci/bootstrap python3 $(LIBRARIES) redis-server postgresql $(ZOOKEEPER)
 	@.ci/quietly .ci/oldest.py .build-oldest/holdfast $(SWIFT) package $(OLDEST)
 	@$(call build-and-test,$(OLDEST) $(INDEX) $(UNCHECKED) -debug-info-format none,--experimental-maximum-parallelization-width 4)
