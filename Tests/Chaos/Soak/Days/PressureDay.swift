@@ -38,7 +38,7 @@ struct PressureDay {
     ///
     /// The rest of the service makes progress meanwhile, the verdict names the holder and the writer, and all works afterwards.
     func runShort(seed: UInt64, awaitingProgress awaitProgress: () async throws -> Void) async throws {
-        func hang(_ pressures: ArraySlice<Pressure>) async throws {
+        nonisolated(nonsending) func hang(_ pressures: ArraySlice<Pressure>) async throws {
             guard let first = pressures.first else {
                 try await awaitProgress()
                 for subject in ["shop/warehouse", "carts"] { try await self.awaitProblem(of: subject) }

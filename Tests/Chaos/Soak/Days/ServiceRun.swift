@@ -177,7 +177,7 @@ final class ServiceRun {
 
     /// Waits until the service has served pages, booked payments, run a job and led.
     private func awaitProgress() async throws {
-        func counts() async throws -> [Int] {
+        nonisolated(nonsending) func counts() async throws -> [Int] {
             var counts = [self.fleet.history.withLock { $0.calls.count { $0.page != nil } }]
             for table in ["booking", "result", "heartbeat"] {
                 counts.append(try await self.servers.database.number("SELECT count(*) FROM \(table)"))
