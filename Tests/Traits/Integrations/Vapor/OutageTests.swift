@@ -105,6 +105,13 @@ struct OutageTests {
 
     @Test func `five deployments do not fail a long run, and an operator can cancel it`() async throws {
         try await self.addOpenPayments(15_000)
+        // On any machine, the run must outlast the 10 s for which a shutdown lets it go on.
+        try await self.shop.server.execute(
+            """
+            CREATE FUNCTION slowly() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(0.005); RETURN NEW; END';
+            CREATE TRIGGER slowly BEFORE UPDATE ON payments FOR EACH ROW EXECUTE FUNCTION slowly()
+            """
+        )
         _ = try await self.shop.holdfast("jobs", "--run", "invoices")
         for _ in 0..<5 {
             try await self.awaitUpdates()
