@@ -93,12 +93,10 @@ extension Judge {
         }
     }
 
-    /// Finds runs that found their result; a run can start late, so any incident in the next lease may have interrupted it.
+    /// Finds runs that found their result; a run can start late, so any fault in the next lease may have interrupted it.
     private func repeats(of job: String) -> [Finding] {
         (self.history.repeatedRuns[job] ?? []).map { time in
-            let wasInterrupted = self.history.incidents.contains {
-                $0.kind != .bulkImport && $0.time.overlaps(time...time + Shop.lease)
-            }
+            let wasInterrupted = !self.faults(during: time...time + Shop.lease).isEmpty
             let event = Event("\(job) runs a second time for this time", at: time)
             return Finding(
                 "a run that has committed is repeated",

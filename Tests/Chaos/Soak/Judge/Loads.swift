@@ -30,20 +30,12 @@ extension Judge {
             let reason = Reason(time: call.time.extended(by: Self.timeToReact), loads: 1, allowedBy: .cancelledLoad)
             for row in call.request.rows { cancellations[row, default: []].append(reason) }
         }
-        let failedChanges = Dictionary(
-            grouping: self.history.calls.filter { $0.request.method == "PUT" && $0.hasFailed }
-        ) {
-            $0.request.path.split(separator: "/").dropLast().joined(separator: "/")
-        }
         return loads.flatMap { row, loads in
-            let removals = (failedChanges[row.description] ?? []).map {
-                Reason(time: $0.time.extended(by: Self.timeToRecover), loads: 1, allowedBy: .repeatedRemoval)
-            }
             let incidents = self.history.incidents.flatMap { Self.reasons(in: $0, for: row.table) }
             return self.needlessLoads(
                 of: row,
                 in: loads,
-                despite: self.changes(of: row) + (cancellations[row] ?? []) + removals + incidents
+                despite: self.changes(of: row) + (cancellations[row] ?? []) + incidents
                     + self.slowRefreshes(of: row, among: loads)
             )
         }

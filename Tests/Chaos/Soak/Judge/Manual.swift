@@ -8,7 +8,7 @@ enum Manual: CaseIterable, Sendable {
     case crashAfterPayment, unrecordedMessage, failedMessage, keyInUse
     case jitter, cancelledLoad, loadsInOutage, emptiedTier, loadsAfterGap, errorBackoff, loadLease
     case deadHolder, recovery, skippedTime, restartedRun, pool, remainsOfLock, removedKey, lostLock
-    case repeatedRemoval, slowCalls, slowChanges
+    case slowCalls, slowChanges
 
     private var source: (page: String, sentence: String) {
         switch self {
@@ -29,7 +29,7 @@ enum Manual: CaseIterable, Sendable {
         case .recovery:
             ("Operations/Production.md", "reads can fail for 5 s more, and work under a lock for one lease")
         case .restartedRun:
-            ("Locks/Jobs.md", "If a deployment, a crash or a lost lock interrupts a run, any replica starts it again")
+            ("Locks/Jobs.md", "a crash or a lost lock interrupts a run, any replica starts it again")
         case .jitter: ("Cache/Cache.md", "The cache shortens each TTL by up to 10 % at random")
         case .cancelledLoad: ("Cache/Cache.md", "a load is also cancelled when all its callers are")
         case .loadsInOutage:
@@ -44,7 +44,6 @@ enum Manual: CaseIterable, Sendable {
         case .pool: ("Stores/PostgreSQL.md", "in an outage a process has at most `pool_size` + 1 backends")
         case .remainsOfLock: ("Operations/Production.md", "a row for about 10 s, and one for a minute")
         case .removedKey: ("Operations/Production.md", "A removed key stays in the store for about an hour")
-        case .repeatedRemoval: ("Cache/Sharing.md", "A repeated removal also drops newer entries")
         case .slowCalls:
             ("Operations/Production.md", "An operation fails if its round trips take longer than its timeout")
         case .slowChanges: ("Operations/Production.md", "a change, until other processes see it | 4; on PostgreSQL 8")

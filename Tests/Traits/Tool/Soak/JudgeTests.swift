@@ -131,6 +131,13 @@ struct JudgeTests {
         #expect(self.broken == ["shields the source"])
     }
 
+    @Test("A removal that fails allows no further load")
+    mutating func failedRemoval() {
+        self.history.loads = [100, 101].map { History.Load(time: $0, rows: [Self.row]) }
+        self.call(ShopRequest(method: "PUT", path: "/product/7/1"), at: 100, outcome: .unanswered)
+        #expect(self.broken == ["shields the source", "available"])
+    }
+
     @Test("A call may fail until 5 s after a fault, and never because of a deployment")
     mutating func failures() {
         self.call(ShopRequest(path: "/product/7"), at: 107, outcome: .unanswered)
@@ -159,7 +166,9 @@ struct JudgeTests {
         self.history.repeatedRuns[job] = [220]
         #expect(self.broken == ["jobs", "jobs", "jobs"])
         self.incident(.start, during: 219...225)
-        #expect(self.broken == ["jobs", "jobs"], "a deployment has interrupted the run")
+        #expect(self.broken == ["jobs", "jobs", "jobs"], "a deployment lets the run finish")
+        self.incident(.kill(replica: 0), during: 219...225)
+        #expect(self.broken == ["jobs", "jobs"], "a crash has interrupted the run")
     }
 
     @Test("A replica leads at all times, and no former leader writes")
