@@ -3,7 +3,9 @@
 import HoldfastCore
 import HoldfastPostgresClient
 
-/// The fence for the SQL of 0.5 and earlier, while the log asks for its migration; version 0.7 deletes this file.
+/// The fence for the SQL of 0.5 and earlier, while the log asks for its migration.
+///
+/// Locks work on each released version of the SQL until its owner migrates it, so no version deletes this file.
 ///
 /// It is a `DO` block, of which `pg_stat_statements` keeps each one.
 ///

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Reads the reports of 0.5 too, whose processes judge their calls themselves; version 0.7 deletes this file.
+/// Reads the reports of 0.5 too, whose processes judge their calls themselves.
+///
+/// Those reports are a released format, so no version deletes this file.
 extension RecentCalls {
     private enum Member: CodingKey {
         case succeeded, failed, repeated, error, queue, failures, locks
