@@ -129,6 +129,39 @@ struct ClusterCacheTests {
         }
     }
 
+    @Test
+    func `while the slot of the tags is open, an invalidation throws, and no process serves the old value`()
+        async throws
+    {
+        let servers = try await RedisClusterServers()
+        let url = servers.url + "?timeout=1s"
+        try await withCacheService(tier: CacheEntry.tier(url)) { writer in
+            try await withCacheService(tier: CacheEntry.tier(url)) { reader in
+                let caches = try [writer, reader].map { service in
+                    try service.sharedCache("c", of: String.self, keyedBy: String.self) {
+                        $0.options.consistency = .confirmed
+                        $0.options.tags = ["row"]
+                    }
+                }
+                func values(loading loaded: String) async throws -> [String] {
+                    [try await caches[0].value(for: "k") { loaded }, try await caches[1].value(for: "k") { loaded }]
+                }
+                #expect(try await values(loading: "old") == ["old", "old"])
+                let source = try servers.owner(of: "hfc:{c}:m")
+                let target = try #require(servers.servers.prefix(3).first { $0 !== source })
+                try await servers.move(slotOf: "hfc:{c}:m", to: target) {
+                    await #expect(throws: CacheError.self) { try await caches[0].invalidate(tag: "row") }
+                    for cache in caches { #expect((try? await cache.value(for: "k") { "new" }) != "old") }
+                }
+                try await eventually("the invalidation is not repeated after the move") {
+                    (try? await values(loading: "new")) == ["new", "new"]
+                }
+                try await caches[0].invalidate(tag: "row")
+                #expect(try await values(loading: "newest") == ["newest", "newest"])
+            }
+        }
+    }
+
     @Test(.row("R12"))
     func `cache entries and invalidations stay available during a slot migration`() async throws {
         let servers = try await RedisClusterServers()
