@@ -18,7 +18,8 @@ from statements import per_hundred_misses
 
 BASELINE = pathlib.Path(__file__).with_suffix(".json")
 TOLERANCE = 1.05
-VALGRIND = ["valgrind", "--tool=cachegrind", "--cache-sim=no", "--fair-sched=yes"]
+# With a random seed, the collisions in a small dictionary change the count of a batch by up to 15 %.
+VALGRIND = ["env", "SWIFT_DETERMINISTIC_HASHING=1", "valgrind", "--tool=cachegrind", "--cache-sim=no", "--fair-sched=yes"]
 # The operation of Tests/Optimised/Operations.swift, its store, and how often it is repeated.
 ROWS = [
     ("lock", "memory", 10_000),
