@@ -147,7 +147,8 @@ struct ClusterWorld: World {
             try await self.cluster.giveAddressToAnotherCluster(leaving)
             // The service reads the map meanwhile. The nodes do not fail over while the address answers.
             try await Task.sleep(for: .seconds(6))
-            try successor.execute("CLUSTER", "FAILOVER", "FORCE")
+            // A master can take the first reply of the foreign node for that of its predecessor, and then refuses its vote.
+            try successor.execute("CLUSTER", "FAILOVER", "TAKEOVER")
         } else {
             leaving.kill()
         }
