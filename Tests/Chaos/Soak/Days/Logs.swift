@@ -9,6 +9,8 @@ struct Logs {
         struct Message: Decodable { let alerts: [Alert] }
         struct Alert: Decodable {
             let status: String
+            let fingerprint: String
+            let startsAt: String
             let annotations: [String: String]
         }
 
@@ -34,9 +36,12 @@ struct Logs {
 
     /// Reads the alerts, the lost locks, and the failed runs, which `holdfast jobs` shows only until the next run.
     func addEvents(to history: inout History) throws {
+        // Each delivery also lists the alerts that are still firing.
+        var known: Set<[String]> = []
         for line in try lines(of: "\(self.alertCommand).jsonl") {
             let delivery = try JSONDecoder().decode(Delivery.self, from: Data(line.utf8))
             for alert in delivery.message.alerts where alert.status == "firing" {
+                guard known.insert([alert.fingerprint, alert.startsAt]).inserted else { continue }
                 history.alerts.append((alert.annotations["summary"] ?? line, delivery.time))
             }
         }
