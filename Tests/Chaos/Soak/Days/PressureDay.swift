@@ -67,6 +67,10 @@ struct PressureDay {
         try await Task.sleep(for: .seconds(max(0, episode.recovery.lowerBound - History.now)))
         if episode.pressures.hasHang { await self.causes.callWhatHung() }
         try await Task.sleep(for: .seconds(max(0, episode.recovery.upperBound - History.now)))
+        if episode.pressures.contains(.rush), self.servers.hasLocksInDatabase {
+            // PostgreSQL sweeps the entries of the rush until they are gone, which would count as work of the next episode.
+            try await Task.sleep(for: .seconds(max(0, episode.end + Judge.timeToShrink - History.now)))
+        }
         for _ in 0..<6 {
             let recent = History.now - 5...History.now
             if Judge(self.fleet.history.withLock { $0 }).callsWorseThanInCalm(during: recent).isEmpty { return }

@@ -7,7 +7,9 @@ import Synchronization
 struct Rush: Sendable {
     private static let seconds = 30.0
     private static let clientsOfTrials = [48, 160]
-    private static let secondsOfTrial = 5.0
+    /// The time over which each rate is taken. A slow store answers in waves, which would inflate that of a shorter time.
+    private static let secondsOfRate = 10.0
+    private static let secondsOfTrial = 1 + secondsOfRate
     private static let patienceOfTrials = 4.0
     /// The longest time until the last client arrives; a trial waits for its last calls.
     static let secondsWithTrials = seconds + Double(clientsOfTrials.count) * (secondsOfTrial + patienceOfTrials)
@@ -36,8 +38,8 @@ struct Rush: Sendable {
             try await Task.sleep(for: .seconds(Self.seconds))
         }
         // The service can be at its best in a part of the rush.
-        for part in stride(from: start, to: start + Self.seconds, by: 10) {
-            best = max(best, self.rate(during: part...part + 10))
+        for part in stride(from: start, to: start + Self.seconds, by: Self.secondsOfRate) {
+            best = max(best, self.rate(during: part...part + Self.secondsOfRate))
         }
         self.fleet.history.withLock {
             $0.rushes.append(History.Rush(time: start...start + Self.seconds, bestRate: best))
