@@ -100,10 +100,15 @@ struct Monitor: Sendable {
     @Sendable private func recordConnections() async {
         guard self.countsConnections else { return }
         let sessions = "pg_stat_activity WHERE usename = 'app' GROUP BY application_name"
+        let columns = "count(*), bool_or(query = '' OR query ~ 'pg_postmaster_start_time'), application_name"
         // During a fault there is nothing to count.
-        for row in (try? await self.database.rows("count(*), application_name", from: sessions)) ?? [] {
-            let process = row.dropFirst().joined(separator: " ")
-            let connections = History.Connections(process: process, count: Int(row[0]) ?? 0, time: History.now)
+        for row in (try? await self.database.rows(columns, from: sessions)) ?? [] {
+            let connections = History.Connections(
+                process: row.dropFirst(2).joined(separator: " "),
+                count: Int(row[0]) ?? 0,
+                time: History.now,
+                includesCheck: row[1] == "t"
+            )
             self.fleet.history.withLock { $0.connections.append(connections) }
         }
     }

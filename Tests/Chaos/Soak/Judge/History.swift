@@ -109,6 +109,8 @@ struct History: Sendable {
         let process: String
         let count: Int
         let time: Double
+        /// Whether one of them has at most asked for the start of the server, as the check of the address does.
+        var includesCheck = false
     }
 
     /// The bytes that are left when the TTLs have passed.

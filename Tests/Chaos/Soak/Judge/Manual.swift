@@ -41,7 +41,7 @@ enum Manual: CaseIterable, Sendable {
         case .deadHolder: ("Stores/PostgreSQL.md", "A dead holder blocks others for the rest of its lease")
         case .skippedTime:
             ("Locks/Jobs.md", "A time is missed if no replica is up, or if the previous run is still in progress")
-        case .pool: ("Stores/PostgreSQL.md", "in an outage a process has at most `pool_size` + 1 backends")
+        case .pool: ("Stores/PostgreSQL.md", "Allow for one further backend of each process")
         case .remainsOfLock: ("Operations/Production.md", "a row for about 10 s, and one for a minute")
         case .removedKey: ("Operations/Production.md", "A removed key stays in the store for about an hour")
         case .slowCalls:

@@ -12,7 +12,7 @@ extension Judge {
             return Finding(
                 "a process exceeds its pool",
                 [event],
-                allowedBy: isOutage && seen.count == poolSize + 1 ? .pool : nil
+                allowedBy: (isOutage || seen.includesCheck) && seen.count == poolSize + 1 ? .pool : nil
             )
         }
         return pools + zip(self.history.sizes, self.history.sizes.dropFirst()).flatMap(self.growth)

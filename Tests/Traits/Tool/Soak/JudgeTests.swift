@@ -191,6 +191,12 @@ struct JudgeTests {
         #expect(self.broken == ["bounded", "bounded", "bounded"])
     }
 
+    @Test("The check of the address allows one connection beyond the pool", arguments: [(5, []), (6, ["bounded"])])
+    mutating func checkOfAddress(count: Int, broken: [String]) {
+        self.history.connections = [History.Connections(process: "serve", count: count, time: 100, includesCheck: true)]
+        #expect(self.broken == broken)
+    }
+
     @Test("The store may keep an entry for each key that the service has removed, and no more")
     mutating func removedKeys() {
         self.history.calm.time = 0...100
