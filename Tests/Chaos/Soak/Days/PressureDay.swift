@@ -67,8 +67,9 @@ struct PressureDay {
         try await Task.sleep(for: .seconds(max(0, episode.recovery.lowerBound - History.now)))
         if episode.pressures.hasHang { await self.causes.callWhatHung() }
         try await Task.sleep(for: .seconds(max(0, episode.recovery.upperBound - History.now)))
-        if episode.pressures.contains(.rush), self.servers.hasLocksInDatabase {
-            // PostgreSQL sweeps the entries of the rush until they are gone, which would count as work of the next episode.
+        if episode.pressures.contains(.rush) {
+            // Until the entries of the rush are gone, the replicas revalidate them and PostgreSQL sweeps them.
+            // That would count as work of the next episode.
             try await Task.sleep(for: .seconds(max(0, episode.end + Judge.timeToShrink - History.now)))
         }
         for _ in 0..<6 {
