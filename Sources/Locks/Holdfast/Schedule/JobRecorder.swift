@@ -30,7 +30,7 @@ final class JobRecorder: Sendable {
             state.record = try await self.fallback.read(holdingFor: time)
             if let seen { state.record.forgetOutcomes(until: self.job.time.now(for: seen.record)) }
         } else if let seen, state.hasGoneBack(from: seen, of: self.job.schedule) {
-            state.recover(from: seen, at: self.job.time.now(for: seen.record))
+            state.recover(from: seen, of: self.job.schedule, at: self.job.time.now(for: seen.record))
             self.warnOfLoss()
         } else {
             self.remember(state)

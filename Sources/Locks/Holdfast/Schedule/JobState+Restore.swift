@@ -23,8 +23,10 @@ extension JobState {
     }
 
     /// Puts back what prevents a second run, and the open times that the process has seen.
-    mutating func recover(from seen: JobState, at now: Double) {
+    mutating func recover(from seen: JobState, of schedule: Schedule, at now: Double) {
         let restored = self.record
+        var seen = seen
+        if let attempt = restored.run { seen.record.end(restart: attempt, of: schedule) }
         let hasLaterRun = restored.latest ?? .min > seen.record.latest ?? .min
         if !hasLaterRun { self.record = seen.record }
         if !hasLaterRun, self.record.run?.completion == .done { self.record.run = nil }
@@ -51,6 +53,15 @@ extension JobRecord {
     /// Makes all times so far unknown, except those that are open or excused.
     mutating func forgetOutcomes(until now: Double) {
         self.times.restart(after: max(self.latest ?? .min, (self.times.accounted?.upperBound ?? 0) - 1, Int64(now)))
+    }
+
+    /// Ends the unfinished run if another process has restarted and ended it since the store lost its writes.
+    fileprivate mutating func end(restart attempt: Run, of schedule: Schedule) {
+        guard let run = self.unfinishedRun, attempt.time == run.time, attempt.completion != nil,
+            attempt.token ?? .zero > run.token ?? .zero
+        else { return }
+        self.run?.token = attempt.token
+        self.end(attempt, of: schedule)
     }
 
     fileprivate var successes: [Range<Int64>] {

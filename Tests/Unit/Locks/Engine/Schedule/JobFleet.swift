@@ -46,12 +46,20 @@ struct JobFleet: Sendable {
 
     /// Replaces the record by an older one, or by none, as soon as no run is in progress.
     func restore(_ backup: StoredJob?) async throws {
-        try await self.bench.locks.withLock("job") { lease in
-            let removal = try await StoredJob("", after: self.backup, token: lease.fencingToken)
-            _ = try await self.bench.store.write(removal, under: lease.core.key, keptFor: .zero)
-            if let backup {
-                _ = try await self.bench.store.write(backup, under: lease.core.key, keptFor: .seconds(Self.day))
-            }
+        try await self.bench.locks.withLock("job") { try await self.replaceRecord(by: backup, under: $0) }
+    }
+
+    /// Does the same during a run, which loses its lock.
+    func loseData(under lease: Lease, restoring backup: StoredJob? = nil) async throws {
+        try await self.replaceRecord(by: backup, under: lease)
+        _ = try await self.bench.locks.forceRelease("job")
+    }
+
+    private func replaceRecord(by backup: StoredJob?, under lease: Lease) async throws {
+        let removal = try await StoredJob("", after: self.backup, token: lease.fencingToken)
+        _ = try await self.bench.store.write(removal, under: lease.core.key, keptFor: .zero)
+        if let backup {
+            _ = try await self.bench.store.write(backup, under: lease.core.key, keptFor: .seconds(Self.day))
         }
     }
 

@@ -201,6 +201,46 @@ struct OpenTimeTests {
         }
     }
 
+    @Test(arguments: [false, true])
+    func `a run that was restarted and ended after the store lost its data is not begun again`(fails: Bool) throws {
+        try JobFleet.run { fleet in
+            let work: ScheduledJob.Work = { run in
+                guard fleet.runs.values.last == 2400 else { return }
+                try await fleet.bench.sleep(.seconds(100))
+                if fleet.runs.values == [1800, 2400] {
+                    try await fleet.loseData(under: run.lease)
+                    try await fleet.bench.sleep(.seconds(100))
+                } else if fails {
+                    throw JobFleet.Broken()
+                }
+            }
+            try await fleet.replica("*/10 * * * *", work: work) { _ in
+                try await fleet.replica("*/10 * * * *", until: 3100, work: work)
+            }
+            #expect(fleet.runs.values == [1800, 2400, 2400, 3000])
+            #expect(try await fleet.open == (fails ? [2400] : []))
+        }
+    }
+
+    @Test func `the end of an earlier attempt in a restored record does not end a later one`() throws {
+        try JobFleet.run { fleet in
+            let backups = Collector<StoredJob?>()
+            let work: ScheduledJob.Work = { run in
+                if fleet.runs.values == [1800] { throw JobFleet.Broken() }
+                guard fleet.runs.values == [1800, 1800] else { return }
+                try await fleet.loseData(under: run.lease, restoring: backups.values[0])
+                try await fleet.bench.sleep(.seconds(100))
+            }
+            try await fleet.replica("*/10 * * * *", work: work) { _ in
+                backups.append(try await fleet.backup)
+                #expect(try await self.run(1800, in: fleet) != nil, "the request is lost with the record")
+                try await fleet.sleep(until: 2300)
+            }
+            #expect(fleet.runs.values == [1800, 1800, 1800])
+            #expect(try await fleet.open == [])
+        }
+    }
+
     @Test func `a request that was checked against a restored record is not taken`() throws {
         try JobFleet.run { fleet in
             try await fleet.replica("*/10 * * * *") { _ in
