@@ -34,7 +34,7 @@ struct Logs {
         return self.alertCommand
     }
 
-    /// Reads the alerts, the lost locks, and the failed runs, which `holdfast jobs` shows only until the next run.
+    /// Reads the alerts, the lost locks, the gaps of the feed, and the failed runs, which `holdfast jobs` shows only until the next run.
     func addEvents(to history: inout History) throws {
         // Each delivery also lists the alerts that are still firing.
         var known: Set<[String]> = []
@@ -57,6 +57,8 @@ struct Logs {
                         time: Self.time(line.prefix { $0 != " " })
                     )
                     history.lostLocks.append(loss)
+                } else if line.contains("the change feed has lost changes") {
+                    try history.gapsOfFeed.append(Self.time(line.prefix { $0 != " " }))
                 }
             }
         }

@@ -125,7 +125,7 @@ extension Judge {
         if case .failed(let status, let text, _) = call.outcome {
             // A lost session is judged with the answers.
             if status == 401 { return nil }
-            if status == 409, self.hasLeftAttempt(before: call, within: Self.delay) {
+            if status == 409, !self.leftAttempts(before: call, within: Self.delay).isEmpty {
                 return Finding("a key is in use", [Event(call)], allowedBy: .keyInUse)
             }
             kind = "a call fails with \(status) \(text)"
@@ -138,13 +138,13 @@ extension Judge {
         )
     }
 
-    /// Returns whether a client has given up the same payment or message in the seconds before a call.
-    func hasLeftAttempt(before call: History.Call, within seconds: Double) -> Bool {
+    /// Returns the calls for the same payment or message that their clients have given up in the seconds before a call.
+    func leftAttempts(before call: History.Call, within seconds: Double) -> [History.Call] {
+        guard call.request.key != nil else { return [] }
         let start = call.time.lowerBound
-        return call.request.key != nil
-            && self.history.calls.contains {
-                [.left, .unanswered].contains($0.outcome) && (start - seconds...start).contains($0.time.upperBound)
-                    && $0.request.path == call.request.path
-            }
+        return self.history.calls.filter {
+            [.left, .unanswered].contains($0.outcome) && (start - seconds...start).contains($0.time.upperBound)
+                && $0.request.path == call.request.path
+        }
     }
 }

@@ -202,6 +202,8 @@ struct History: Sendable {
     /// When each sale was committed.
     var sales: [Double] = []
     var lostLocks: [LostLock] = []
+    /// The seconds in which a replica has logged that the feed has lost changes.
+    var gapsOfFeed: [Double] = []
     var alerts: [(summary: String, time: Double)] = []
 
     /// The present time.

@@ -36,7 +36,7 @@ extension Judge {
                 of: row,
                 in: loads,
                 despite: self.changes(of: row) + (cancellations[row] ?? []) + incidents
-                    + self.slowRefreshes(of: row, among: loads)
+                    + self.slowRefreshes(of: row, among: loads) + self.gapsOfSlowFeed(for: row.table)
             )
         }
     }
@@ -54,10 +54,20 @@ extension Judge {
         }
     }
 
+    /// A slow store can keep the readers of the feed from storing their position, until its changes have been swept.
+    private func gapsOfSlowFeed(for table: Shop.Table) -> [Reason] {
+        let delay = self.slowStore.timeOfChange
+        return self.history.gapsOfFeed.compactMap { gap in
+            guard table.isWatched, self.isStoreSlow(at: gap) || self.isStoreSlow(at: gap - delay) else { return nil }
+            return Reason(time: gap...gap + Self.delay + delay, loads: 1, allowedBy: .loadsAfterGap)
+        }
+    }
+
     /// Each replica's feed invalidates a changed row, at its own time, and a load that is in flight then is not stored.
     private func changes(of row: History.RowID) -> [Reason] {
         (self.history.changes[row] ?? []).map { change in
-            let end = (change.acknowledged ?? change.sent + Fleet.patience) + Self.delay
+            let commit = change.acknowledged ?? change.sent + Fleet.patience
+            let end = commit + Self.delay + (self.isStoreSlow(at: commit) ? self.slowStore.timeOfChange : 0)
             return Reason(time: change.sent...end, loads: Fleet.size, allowedBy: nil)
         }
     }

@@ -83,7 +83,10 @@ extension Judge {
         }
         // An attempt that its client has left can still run, and turn the next one away.
         let timeOfAttempt = min(Self.timeToReact + self.slowStore.timeOfBooking, Shop.lease)
-        if status == 409, self.hasLeftAttempt(before: call, within: timeOfAttempt) { return true }
+        let left = self.leftAttempts(before: call, within: timeOfAttempt)
+        if status == 409, !left.isEmpty { return true }
+        // While the store has not answered that attempt's request for the lock, its replica cannot tell a busy key from an outage.
+        if status == 503, left.contains(where: { $0.replica == call.replica }) { return true }
         guard let account = request.account, call.time.length >= Shop.accountTimeout else { return false }
         let payments = calls.count { $0.request.account == account && $0.time.overlaps(call.time) }
         return self.slowStore.letsAccountTimeOut(payments: payments)

@@ -121,6 +121,34 @@ struct PressureTests {
         #expect(self.broken == ["shields the source"], "a client has waited for that load")
     }
 
+    @Test("A slow store excuses one further load after a late change, and after a gap that a replica has logged")
+    mutating func slowFeed() {
+        let row = History.RowID(table: .review, id: 1)
+        self.history.isOnPostgres = true
+        self.history.loads = [108, 110].map { History.Load(time: $0, rows: [row]) }
+        self.history.gapsOfFeed = [109]
+        #expect(self.broken == ["shields the source"], "the store is not slow")
+        self.apply([.latency])
+        #expect(self.broken == [])
+        self.history.gapsOfFeed = []
+        #expect(self.broken == ["shields the source"])
+        self.history.changes[row] = [History.Change(version: 1, sent: 102, acknowledged: 102.1)]
+        #expect(self.broken == [])
+        self.apply([.row])
+        #expect(self.broken == ["shields the source"], "the change has arrived by 104.1 s")
+    }
+
+    @Test("On a slow store, an attempt that its client has left turns away the next one")
+    mutating func slowRepeat() {
+        self.apply([.latency])
+        self.call(.payment(1, from: 1), at: 102, taking: 0.3, outcome: Self.timeout)
+        #expect(self.broken == ["available"])
+        self.call(.payment(1, from: 1), at: 101, outcome: .left)
+        #expect(self.broken == [])
+        self.apply([.row])
+        #expect(self.broken == ["available"])
+    }
+
     @Test("All tasks of a job finish; a slowdown excuses those that are late, and none that fail")
     mutating func tasks() {
         var batch = Shop.Batch()
