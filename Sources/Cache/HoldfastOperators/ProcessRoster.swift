@@ -9,14 +9,26 @@ import HoldfastCore
 /// Who should be running is in the reports, so an operator that has just started comes to the same result as one that has
 /// watched for long. A pure value. Times are nanoseconds.
 struct ProcessRoster: Sendable {
-    private struct Member: Sendable {
-        var report: ProcessReport
-        /// The figures that become ``ProcessReport/earlier`` next, and their time.
-        var baseline: (figures: [String: CacheFigures], time: Int64)
+    /// Keeps the figures that the caches of a process had between one and two periods ago.
+    private struct Baseline: Sendable {
+        let period: Duration
+        private(set) var figures: [String: CacheFigures] = [:]
+        private var next: (figures: [String: CacheFigures], time: Int64)?
+
+        init(period: Duration) { self.period = period }
+
+        mutating func follow(_ report: ProcessReport, at now: Int64) {
+            if let next = self.next, now < next.time.after(self.period) { return }
+            self.figures = self.next?.figures ?? [:]
+            self.next = (report.figures, now)
+        }
     }
 
-    /// The period of baselines.
-    private static let period: Duration = .seconds(300)
+    private struct Member: Sendable {
+        var report: ProcessReport
+        var earlier = Baseline(period: .seconds(300))
+        var lately = Baseline(period: .seconds(25))
+    }
 
     private var members: [String: Member] = [:]
     private var lookedAt: Int64?
@@ -56,14 +68,12 @@ struct ProcessRoster: Sendable {
     }
 
     private mutating func add(_ report: ProcessReport, at now: Int64) {
-        var member = self.members[report.id] ?? Member(report: report, baseline: (report.figures, now))
-        let earlier = member.report.earlier
+        var member = self.members[report.id] ?? Member(report: report)
+        member.earlier.follow(report, at: now)
+        member.lately.follow(report, at: now)
         member.report = report
-        member.report.earlier = earlier
-        if now >= member.baseline.time.after(Self.period) {
-            member.report.earlier = member.baseline.figures
-            member.baseline = (report.figures, now)
-        }
+        member.report.earlier = member.earlier.figures
+        member.report.lately = member.lately.figures
         self.members[report.id] = member
     }
 }

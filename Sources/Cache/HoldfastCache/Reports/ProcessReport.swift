@@ -87,6 +87,8 @@ package struct ProcessReport: Codable, Sendable {
     package var lockStore: LockStoreIdentity?
     /// The figures of each cache five to ten minutes ago, if the operator has watched for so long.
     package var earlier: [String: CacheFigures] = [:]
+    /// The figures of each cache less than a minute ago, if the operator has watched for so long.
+    package var lately: [String: CacheFigures] = [:]
     /// How long ago the report was stored, by the clock of the tier.
     package var age = Duration.zero
 

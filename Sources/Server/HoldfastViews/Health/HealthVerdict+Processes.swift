@@ -176,34 +176,22 @@ extension HealthVerdict {
         )
     }
 
-    /// Compares the last five to ten minutes with the time before, with the limits of the alerts.
     private mutating func judgeTrends(of name: String, in users: [User]) {
-        let pairs = users.compactMap { user in user.process.earlier[name].map { (then: $0, now: user.cache.figures) } }
-        func earlier(_ figure: CacheFigures.Name) -> Double { pairs.reduce(0) { $0 + Double($1.then[figure]) } }
-        func recent(_ figure: CacheFigures.Name) -> Double {
-            pairs.reduce(0) { $0 + Double($1.now[figure]) } - earlier(figure)
-        }
         func report(_ kind: HealthProblem.Kind, saying text: String, next: String) {
             self.add(kind, of: .cache(name), saying: "The cache '\(name)' \(text)", next: next)
         }
-        let minimumLoads = 10.0
-        let minimumReads = 600.0
-        let loadTime = recent(.loadMilliseconds) / max(1, recent(.loads))
-        // The time before can be the first seconds of a process, whose few calls say nothing.
-        if earlier(.loads) >= minimumLoads, loadTime > max(1000, 2 * earlier(.loadMilliseconds) / earlier(.loads)) {
+        let trends = CacheTrends(of: name, in: users)
+        if trends.areLoadsSlow {
             report(.loadsSlow, saying: "takes over twice as long to load as before", next: "holdfast profile")
         }
-        let isBusy = recent(.reads) >= minimumReads
-        if isBusy, earlier(.reads) >= minimumReads,
-            1 - recent(.misses) / recent(.reads) < 0.8 * (1 - earlier(.misses) / earlier(.reads))
-        {
+        if trends.hasHitRatioFallen {
             report(
                 .hitRatioFell,
                 saying: "has lost over a fifth of its hit ratio",
                 next: "look for evictions and invalidations"
             )
         }
-        if isBusy, recent(.evictions) > recent(.reads) / 2 {
+        if trends.isMemoryFull {
             report(.memoryFull, saying: "evicts an entry for most reads", next: "raise its capacity")
         }
         if users.contains(where: { $0.cache.unbounded == true && $0.cache.figures[.bytes] > 1 << 30 }) {

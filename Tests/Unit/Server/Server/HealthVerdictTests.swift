@@ -14,7 +14,7 @@ import Testing
 @testable import Holdfast
 
 extension Observations {
-    fileprivate static var well: Observations {
+    static var well: Observations {
         var seen = Observations()
         (seen.store, seen.locks, seen.jobs, seen.caches) = (
             .seen(()), .seen(LockOverview([])), .seen([]), .seen(TierStatus())
@@ -36,6 +36,7 @@ extension Observations {
             """
         var report = try JSONDecoder().decode(ProcessReport.self, from: Data(text.utf8))
         report.earlier["products"] = try JSONDecoder().decode(CacheFigures.self, from: Data(earlier.utf8))
+        report.lately = report.earlier
         self.caches = .seen(TierStatus(processes: [report]))
     }
 
