@@ -11,7 +11,9 @@ struct SlowStore {
     /// A read of the entry and one of its tags, the claim, and the write; first by another process that then gives up.
     private static let callsOfMiss = 2 * 4
     /// The cache of the sales is guarded by a lock, which takes two calls and a second read with its tags.
-    private static let callsOfMissUnderLock = 2 * 7
+    ///
+    /// The sales change faster than they are loaded, so two loads of other processes can be in vain; see `WaitHistory`.
+    private static let callsOfMissUnderLock = 3 * 7
     /// A read, a reservation and a write, for a session or for the record of a payment or message.
     private static let callsOfRecord = 3
     /// The invalidation and the message, each behind that of the previous change.

@@ -83,6 +83,15 @@ struct PressureTests {
         #expect(self.broken == ["available"], "no load has reached its timeout")
     }
 
+    @Test("Only a slow store excuses the timeout of a read of a busy table")
+    mutating func slowBusyTable() {
+        self.apply([.table, .rush])
+        self.call(ShopRequest(path: "/sales"), at: 101, taking: 4, outcome: Self.timeout)
+        #expect(self.broken.contains("available"))
+        self.apply([.table, .latency])
+        #expect(self.broken == [])
+    }
+
     @Test("A slow store excuses no failed login, and nothing if over a fifth of the calls fail")
     mutating func manyTimeouts() {
         self.history.isOnPostgres = true
