@@ -11,16 +11,22 @@ import HoldfastCore
 struct ProcessRoster: Sendable {
     /// Keeps the figures that the caches of a process had between one and two periods ago.
     private struct Baseline: Sendable {
-        let period: Duration
-        private(set) var figures: [String: CacheFigures] = [:]
-        private var next: (figures: [String: CacheFigures], time: Int64)?
+        private typealias Reading = (figures: [String: CacheFigures], time: Int64)
+
+        private let period: Duration
+        private var current: Reading?
+        private var next: Reading?
 
         init(period: Duration) { self.period = period }
 
-        mutating func follow(_ report: ProcessReport, at now: Int64) {
-            if let next = self.next, now < next.time.after(self.period) { return }
-            self.figures = self.next?.figures ?? [:]
-            self.next = (report.figures, now)
+        /// Notes a report, and returns the figures to compare it with.
+        mutating func follow(_ report: ProcessReport, at now: Int64) -> ProcessReport.Past {
+            if now >= self.next?.time.after(self.period) ?? now {
+                self.current = self.next
+                self.next = (report.figures, now)
+            }
+            guard let current = self.current else { return ProcessReport.Past() }
+            return ProcessReport.Past(figures: current.figures, age: .nanoseconds(now - current.time))
         }
     }
 
@@ -69,11 +75,9 @@ struct ProcessRoster: Sendable {
 
     private mutating func add(_ report: ProcessReport, at now: Int64) {
         var member = self.members[report.id] ?? Member(report: report)
-        member.earlier.follow(report, at: now)
-        member.lately.follow(report, at: now)
         member.report = report
-        member.report.earlier = member.earlier.figures
-        member.report.lately = member.lately.figures
+        member.report.earlier = member.earlier.follow(report, at: now)
+        member.report.lately = member.lately.follow(report, at: now)
         self.members[report.id] = member
     }
 }

@@ -49,6 +49,19 @@ package struct ProcessReport: Codable, Sendable {
         package let error: String?
     }
 
+    /// What an operator remembers of an earlier report.
+    package struct Past: Sendable {
+        /// The figures of each cache.
+        package var figures: [String: CacheFigures]
+        /// How long ago the operator saw them.
+        package var age: Duration
+
+        package init(figures: [String: CacheFigures] = [:], age: Duration = .zero) {
+            self.figures = figures
+            self.age = age
+        }
+    }
+
     private enum CodingKeys: CodingKey {
         case id, name, listening, failing, caches, omitted, incidents, calls, ended, uptime, error, hasTerminal,
             lockStore
@@ -85,10 +98,10 @@ package struct ProcessReport: Codable, Sendable {
     package var hasTerminal: Bool?
     /// Where its locks are; `nil` from earlier versions, and if that is not known.
     package var lockStore: LockStoreIdentity?
-    /// The figures of each cache five to ten minutes ago, if the operator has watched for so long.
-    package var earlier: [String: CacheFigures] = [:]
-    /// The figures of each cache less than a minute ago, if the operator has watched for so long.
-    package var lately: [String: CacheFigures] = [:]
+    /// Its caches five to ten minutes ago, if the operator has watched for so long.
+    package var earlier = Past()
+    /// Its caches less than a minute ago, likewise.
+    package var lately = Past()
     /// How long ago the report was stored, by the clock of the tier.
     package var age = Duration.zero
 

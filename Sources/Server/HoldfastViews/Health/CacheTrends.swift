@@ -8,64 +8,65 @@ import HoldfastCache
 struct CacheTrends {
     /// What all processes have done with the cache in a span of time.
     private struct Span {
-        let reads: Double
-        let hits: Double
-        let loads: Double
-        let loadMilliseconds: Double
-        let evictions: Double
+        private(set) var reads = 0.0
+        private(set) var readsPerSecond = 0.0
+        private(set) var evictions = 0.0
+        private(set) var loads = 0.0
+        private var misses = 0.0
+        private var loadMilliseconds = 0.0
 
-        init(from start: [CacheFigures], to end: [CacheFigures]) {
-            func growth(of figure: CacheFigures.Name) -> Double {
-                end.reduce(0) { $0 + Double($1[figure]) } - start.reduce(0) { $0 + Double($1[figure]) }
-            }
-            self.reads = growth(of: .reads)
-            self.hits = self.reads - growth(of: .misses)
-            self.loads = growth(of: .loads)
-            self.loadMilliseconds = growth(of: .loadMilliseconds)
-            self.evictions = growth(of: .evictions)
-        }
-
+        var hitRatio: Double { 1 - self.misses / max(1, self.reads) }
         var millisecondsPerLoad: Double { self.loadMilliseconds / max(1, self.loads) }
+
+        /// Adds what one process has done; without a start, since it began.
+        mutating func add(from start: CacheFigures? = nil, to end: CacheFigures, lasting duration: Duration? = nil) {
+            func growth(of figure: CacheFigures.Name) -> Double { Double(end[figure] - (start?[figure] ?? 0)) }
+            self.reads += growth(of: .reads)
+            self.evictions += growth(of: .evictions)
+            self.loads += growth(of: .loads)
+            self.misses += growth(of: .misses)
+            self.loadMilliseconds += growth(of: .loadMilliseconds)
+            if let duration { self.readsPerSecond += growth(of: .reads) / (duration / .seconds(1)) }
+        }
     }
 
     // The time before can be the first seconds of a process, whose few calls say nothing.
     private static let minimumLoads = 10.0
     private static let minimumReads = 600.0
 
-    private let before: Span
-    private let recent: Span
-    private let lastMinute: Span
+    private var before = Span()
+    private var recent = Span()
+    private var lastMinute = Span()
 
     init(of name: String, in users: [HealthVerdict.User]) {
-        let watched = users.filter { $0.process.earlier[name] != nil && $0.process.lately[name] != nil }
-        let earlier = watched.compactMap { $0.process.earlier[name] }
-        let now = watched.map(\.cache.figures)
-        self.before = Span(from: [], to: earlier)
-        self.recent = Span(from: earlier, to: now)
-        self.lastMinute = Span(from: watched.compactMap { $0.process.lately[name] }, to: now)
+        for (process, cache) in users {
+            guard let earlier = process.earlier.figures[name], let lately = process.lately.figures[name] else {
+                continue
+            }
+            self.before.add(to: earlier)
+            self.recent.add(from: earlier, to: cache.figures, lasting: process.earlier.age)
+            self.lastMinute.add(from: lately, to: cache.figures, lasting: process.lately.age)
+        }
     }
 
     /// Whether loads take over a second, and over twice as long as before.
     var areLoadsSlow: Bool {
-        guard self.before.loads >= Self.minimumLoads else { return false }
         let limit = max(1000, 2 * self.before.millisecondsPerLoad)
-        return self.recent.millisecondsPerLoad > limit && self.lastMinute.millisecondsPerLoad > limit
+        return self.before.loads >= Self.minimumLoads && self.lasts { $0.millisecondsPerLoad > limit }
     }
 
     /// Whether over a fifth of the hit ratio is lost.
     var hasHitRatioFallen: Bool {
-        guard self.before.reads >= Self.minimumReads, self.recent.reads >= Self.minimumReads else { return false }
-        let usual = self.before.hits / self.before.reads
-        let limit = 0.8 * usual
-        // A minute can have few reads, so chance may take two standard deviations from its hits.
-        let chance = 2 * (self.lastMinute.reads * usual * (1 - usual)).squareRoot()
-        return self.recent.hits < limit * self.recent.reads
-            && self.lastMinute.hits + chance < limit * self.lastMinute.reads
+        self.isBusy && self.before.reads >= Self.minimumReads && self.lasts { $0.hitRatio < 0.8 * self.before.hitRatio }
     }
 
     /// Whether most reads evict an entry.
-    var isMemoryFull: Bool {
-        self.recent.reads >= Self.minimumReads
-            && [self.recent, self.lastMinute].allSatisfy { $0.evictions > $0.reads / 2 }
+    var isMemoryFull: Bool { self.isBusy && self.lasts { $0.evictions > $0.reads / 2 } }
+
+    /// Whether there were enough reads, and they go on; the few that follow a rush cannot confirm what it has shown.
+    private var isBusy: Bool {
+        self.recent.reads >= Self.minimumReads && self.lastMinute.readsPerSecond >= self.recent.readsPerSecond / 2
     }
+
+    private func lasts(_ isShown: (Span) -> Bool) -> Bool { isShown(self.recent) && isShown(self.lastMinute) }
 }

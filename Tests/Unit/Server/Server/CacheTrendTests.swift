@@ -73,12 +73,13 @@ struct CacheTrendTests {
         #expect(try watcher.watch(low, seconds: 600).allSatisfy { $0 == [.hitRatioFell] })
     }
 
-    @Test func `a few unlucky reads do not bring back the problem of a rush that has ended`() throws {
-        let half: Traffic = [.reads: 10, .misses: 5]
+    @Test(arguments: [HealthProblem.Kind.hitRatioFell, .memoryFull])
+    func `the few reads that warm a cache again do not prolong the problem of a rush`(kind: HealthProblem.Kind) throws {
         var watcher = Watcher()
-        try watcher.watch(half, seconds: 900)
-        #expect(try watcher.watch([.reads: 2000, .misses: 1900], seconds: 60).last == [.hitRatioFell])
-        try watcher.watch(half, seconds: 60)
-        #expect(try watcher.watch([.reads: 10, .misses: 7], seconds: 25).allSatisfy(\.isEmpty))
+        try watcher.watch(Self.usual, seconds: 900)
+        #expect(try watcher.watch(#require(Self.troubles[kind]), seconds: 60).last == [kind])
+        let warming: Traffic = [.reads: 20, .misses: 15, .evictions: 15]
+        try watcher.watch(warming, seconds: 55)
+        #expect(try watcher.watch(warming, seconds: 60).allSatisfy(\.isEmpty))
     }
 }

@@ -35,7 +35,8 @@ extension Observations {
             {\(cache) "name":"products","shared":true,"sampled":0,"hot":[],"letters":[],"figures":{\(figures)}}]}
             """
         var report = try JSONDecoder().decode(ProcessReport.self, from: Data(text.utf8))
-        report.earlier["products"] = try JSONDecoder().decode(CacheFigures.self, from: Data(earlier.utf8))
+        let past = try JSONDecoder().decode(CacheFigures.self, from: Data(earlier.utf8))
+        report.earlier = ProcessReport.Past(figures: ["products": past], age: .seconds(300))
         report.lately = report.earlier
         self.caches = .seen(TierStatus(processes: [report]))
     }
