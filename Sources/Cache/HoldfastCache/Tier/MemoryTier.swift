@@ -154,7 +154,7 @@ package final class MemoryTier: CacheTier {
 
     /// The bytes that an entry needs beside its key and payload.
     private static let overhead = 256
-    private static let keysPerPage = 100
+    private static let keysOfFirstPage = 100
     private static let sweepInterval: Duration = .seconds(60)
 
     package let name = "memory"
@@ -334,9 +334,11 @@ package final class MemoryTier: CacheTier {
             }
         }
         let keys = found.keys.map(\.key).sorted { $0.lexicographicallyPrecedes($1) }.dropFirst(start)
+        // Each page sorts all keys, so a page is as long as all earlier ones together.
+        let length = max(Self.keysOfFirstPage, start)
         return TierKeyPage(
-            keys: keys.prefix(Self.keysPerPage).map { String(decoding: $0, as: UTF8.self) },
-            next: keys.count > Self.keysPerPage ? String(start + Self.keysPerPage) : nil
+            keys: keys.prefix(length).map { String(decoding: $0, as: UTF8.self) },
+            next: keys.count > length ? String(start + length) : nil
         )
     }
 

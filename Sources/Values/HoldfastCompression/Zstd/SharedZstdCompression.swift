@@ -201,7 +201,7 @@ public final class SharedZstdCompression: SelfContainedCompression {
         var cursor: String?
         repeat {
             let page = try await self.tier.keys(in: self.cache, prefix: "", after: cursor)
-            for keys in page.keys.batches {
+            for keys in page.keys.batches where values.count < limit {
                 for entry in try await inspector.inspect(keys) {
                     guard let envelope = entry.valid else { continue }
                     let value = try? packing.unpack(

@@ -29,6 +29,17 @@ struct MemoryTierTests {
         }
     }
 
+    @Test(arguments: zip([0, 100, 101, 200, 201, 5000], [1, 1, 2, 2, 3, 7]))
+    func `lists each key once, in few pages, because each page sorts all keys`(count: Int, pages: Int) throws {
+        let tier = MemoryTier(clock: self.clock)
+        let keys = (0..<count).map(String.init)
+        for key in keys { _ = try self.write(key, to: tier) }
+        var listed = [try tier.keys(in: "n", prefix: "", after: nil)]
+        while let cursor = listed.last?.next { listed.append(try tier.keys(in: "n", prefix: "", after: cursor)) }
+        #expect(listed.flatMap(\.keys) == keys.sorted())
+        #expect(listed.count == pages)
+    }
+
     @Test("stays small under many removals, and stores a load that began after them")
     func boundsTombstones() throws {
         let tier = MemoryTier(maximumSize: 100_000, clock: self.clock)
