@@ -114,5 +114,7 @@ struct DirectoryWorld: World {
         case .restoredInPlace: try await ChildProcess.shell("python3 -c '\(Self.copy)' \(self.backup) \(self.store)")
         default: try await ChildProcess.shell("until rm -r \(self.store); do :; done")
         }
+        // The running service gets to the feed's restored position first; a new process would mend the old entry for it.
+        try await Task.sleep(for: .seconds(2))
     }
 }

@@ -8,6 +8,8 @@ package struct ForwardingTier: CacheTier {
     package var beforeRead: @Sendable () async throws -> Void = {}
     /// Runs before each write, with its namespace.
     package var beforeWrite: @Sendable (String) async throws -> Void = { _ in }
+    /// Runs after each write, with its namespace. If it throws, the reply is lost.
+    package var afterWrite: @Sendable (String) async throws -> Void = { _ in }
     /// Runs before each invalidation.
     package var beforeInvalidation: @Sendable () async throws -> Void = {}
     private let inner: any CacheTier
@@ -30,7 +32,9 @@ package struct ForwardingTier: CacheTier {
 
     package func write(_ writes: [TierWrite], in namespace: String) async throws -> [TierWriteReply] {
         try await self.beforeWrite(namespace)
-        return try await self.inner.write(writes, in: namespace)
+        let replies = try await self.inner.write(writes, in: namespace)
+        try await self.afterWrite(namespace)
+        return replies
     }
 
     package func remove(_ keys: [String], in namespace: String, keepFor: Duration) async throws -> [UInt64] {

@@ -9,6 +9,7 @@ import Synchronization
 /// - A position is stored only after the tier has all invalidations before it, and the bus has sent them.
 /// - A new reader goes on from the stored position. A process that was cut off therefore drops what it could not
 ///   deliver when it finds another reader.
+/// - A reader that finds another position than it has stored begins anew too, because a restore undoes invalidations.
 /// - What the tier may lack meanwhile, or after a start, is this process's ``FeedBacklog``.
 final class ElectedReader: Sendable {
     /// What the election tells the task that reads.
@@ -27,6 +28,8 @@ final class ElectedReader: Sendable {
         var undelivered = TableChanges()
         /// The position up to which this process has invalidated; `nil` while it does not read.
         var position: FeedPosition?
+        /// The lease's count of foreign positions when this process took its role.
+        var foreignPositions = 0
         /// Whether the tier has refused invalidations, which the recovery of the cache repeats.
         var awaitsRecovery = false
         /// Since when a call is in flight; a server without a timeout may never answer it.
@@ -112,12 +115,17 @@ final class ElectedReader: Sendable {
         while await !self.news.wait().contains(.cancelled) {
             let election = self.state.withLock { $0.election.take() }
             let mayRetry = election?.isWon == true && election?.hasReachedTier == true
-            // The stored position may tell what a process could not know that has started during an outage.
-            let beginsAnew = mayRetry && self.state.withLock { $0.undelivered.mayBeIncomplete }
+            // The stored position tells what a restored tier lacks, or what a process that has started during an outage
+            // could not know.
+            let beginsAnew =
+                mayRetry
+                && self.state.withLock { state in
+                    state.undelivered.mayBeIncomplete || state.foreignPositions != election?.lease.foreignPositions
+                }
             // A process that has lost the election still sends what it has read, which its successor would do later.
             if self.isReading, !beginsAnew { await self.deliverInbox(retrying: mayRetry) }
             guard let election else { continue }
-            let latest = election.lease.advances
+            let latest = election.lease.foreignPositions
             guard let known = advances, election.isWon == self.isReading, !beginsAnew else {
                 advances = latest...latest
                 try await self.takeRole(by: election)
@@ -139,6 +147,7 @@ final class ElectedReader: Sendable {
             state.inbox.changes = TableChanges()
             state.undelivered = TableChanges()
             state.position = nil
+            state.foreignPositions = election.lease.foreignPositions
             state.sentAt = election.isWon ? self.clock.now : nil
         }
         let position = election.lease.record.position
@@ -259,10 +268,15 @@ final class ElectedReader: Sendable {
         // After a refused write, the second read shows who has won.
         for _ in 0..<2 {
             try await lease.read(at: self.key)
-            let position = self.state.withLock { $0.position } ?? lease.record.position
+            let position = self.position(for: lease) ?? lease.record.position
             guard lease.isWon, try await self.hasDelivered() else { return }
             if try await lease.write(.init(reader: self.id, position: position), at: self.key) { return }
         }
+    }
+
+    /// The position that this process may store; `nil` until it has begun anew from the last foreign position.
+    private func position(for lease: ReaderLease) -> FeedPosition? {
+        self.state.withLock { $0.foreignPositions == lease.foreignPositions ? $0.position : nil }
     }
 
     /// Resigns in a task of the cache service, because this one is cancelled; if that fails, the lease ends by itself.
@@ -271,7 +285,7 @@ final class ElectedReader: Sendable {
         let ended = Wakeup()
         let isAdded = self.cache.service.tasks.add {
             var lease = lease
-            var position = self.state.withLock { $0.position }
+            var position = self.position(for: lease)
             if (try? await self.hasDelivered()) != true { position = nil }
             _ = try? await lease.write(.init(reader: nil, position: position ?? lease.record.position), at: self.key)
             ended.wake(.finished)

@@ -21,12 +21,14 @@ struct ReaderLease: Sendable {
     private let clock: any LeaseClock
     private let candidate: String
     private var version: UInt64?
+    /// The cursor of a write since the last read, which the tier may have stored without a reply.
+    private var sentCursor: String?
     /// The record as it was last read or written.
     private(set) var record = Record()
     /// Until when another process is relied on.
     private(set) var end: ContinuousClock.Instant
-    /// How many new positions of other processes were seen.
-    private(set) var advances = 0
+    /// How many new positions were seen that this process has not just written: those of others, or of a restored tier.
+    private(set) var foreignPositions = 0
 
     init(for candidate: String, in tier: GuardedTier, clock: any LeaseClock) {
         self.candidate = candidate
@@ -41,14 +43,14 @@ struct ReaderLease: Sendable {
     mutating func read(at key: String) async throws {
         let reading = try await self.tier.probe { try await $0.read([key], in: ClaimRecords.namespace, for: .lookup) }
         let entry = reading.entries.first ?? .absent
-        let cursor = self.record.position?.cursor
+        let known = [self.record.position?.cursor, self.sentCursor.take()]
         self.record = entry.payload.flatMap { try? JSONCacheCodec<Record>().decode($0[...]) } ?? Record()
+        if let cursor = self.record.position?.cursor, !known.contains(cursor) { self.foreignPositions += 1 }
         if self.record.reader == nil || self.record.reader == self.candidate {
             self.end = self.clock.now
         } else if entry.version != self.version {
             // Some tiers know the age only to a second or two, so it counts only without an earlier read.
             self.end = self.clock.now + Self.duration - (self.version == nil ? entry.age : .zero)
-            if let position = self.record.position, position.cursor != cursor { self.advances += 1 }
         }
         self.version = entry.version
     }
@@ -61,6 +63,7 @@ struct ReaderLease: Sendable {
             timeToLive: Self.recordLife,
             condition: .version(self.version ?? 0)
         )
+        self.sentCursor = record.position?.cursor
         let replies = try await self.tier.probe { try await $0.write([write.expendable], in: ClaimRecords.namespace) }
         guard case .written(let version)? = replies.first else { return false }
         self.record = record

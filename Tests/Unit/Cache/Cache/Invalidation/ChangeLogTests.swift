@@ -48,6 +48,13 @@ struct ChangeLogTests {
             }
         }
 
+        /// Returns the write that puts the reader's lease back as it is now.
+        func backUpLease() async throws -> TierWrite {
+            let keys = try await self.shared.tier.keys(in: ClaimRecords.namespace, prefix: "feed/", after: nil).keys
+            let entry = try await self.shared.tier.read(keys, in: ClaimRecords.namespace).entries.first
+            return TierWrite(key: keys[0], payload: try #require(entry?.payload), timeToLive: .seconds(3600))
+        }
+
         func withProcess(isCutOff: Bool = false, _ body: (Process) async throws -> Void) async throws {
             let link = Link(clock: self.shared.clock)
             link.isCut.withLock { $0 = isCutOff }
@@ -56,6 +63,11 @@ struct ChangeLogTests {
             tier.beforeWrite = { namespace in
                 try await link.check()
                 if namespace == ClaimRecords.namespace { link.renewals.next() }
+            }
+            tier.afterWrite = { namespace in
+                guard namespace == ClaimRecords.namespace, link.losesNextReply.withLock({ exchange(&$0, with: false) })
+                else { return }
+                throw CacheError(.tierUnavailable, "no reply")
             }
             tier.beforeInvalidation = link.check
             try await withCacheService(CacheService(tier: tier, bus: self.shared.bus, clock: self.shared.clock)) {
@@ -73,6 +85,8 @@ struct ChangeLogTests {
     private final class Link: Sendable {
         let isCut = Mutex(false)
         let latency = Mutex(Duration.zero)
+        /// Whether the next write of the reader's lease succeeds without a reply.
+        let losesNextReply = Mutex(false)
         /// The writes of the reader's lease.
         let renewals = Counter()
         private let clock: ManualClock
@@ -164,6 +178,87 @@ struct ChangeLogTests {
                 process.link.isCut.withLock { $0 = false }
                 try await clock.sleep(for: .seconds(2))
                 #expect(try await [1, 2].asyncMap { try await process.cache.get($0) } == [nil, 0])
+            }
+        }
+    }
+
+    /// Who is the reader in a backup of the tier.
+    enum BackedUpReader: CaseIterable { case runningProcess, nobody, endedProcess }
+
+    @Test(arguments: BackedUpReader.allCases)
+    func `after a restore of the tier, its reader repeats the changes since the backup`(reader: BackedUpReader) throws {
+        try simulate { clock in
+            let database = Database(clock: clock)
+            var backup: TierWrite?
+            try await database.withProcess { _ throws in
+                try await clock.sleep(for: .seconds(2))
+                backup = try await database.backUpLease()
+            }
+            if reader == .nobody { backup = try await database.backUpLease() }
+            try await database.withProcess { process throws in
+                try await clock.sleep(for: .seconds(2))
+                if reader == .runningProcess { backup = try await database.backUpLease() }
+                database.commits.add(1)
+                try await clock.sleep(for: .milliseconds(2500))
+                _ = try await [1, 2].asyncMap { try await database.row($0, through: process) }
+                _ = try await database.shared.tier.write([try #require(backup)], in: ClaimRecords.namespace)
+                try await clock.sleep(for: .seconds(6))
+                #expect(try await [1, 2].asyncMap { try await process.cache.get($0) } == [nil, 0])
+
+                // It repeats them once, and goes on.
+                _ = try await database.row(1, through: process)
+                database.commits.add(2)
+                try await clock.sleep(for: .seconds(6))
+                #expect(try await [1, 2].asyncMap { try await process.cache.get($0) } == [1, nil])
+            }
+        }
+    }
+
+    @Test func `a process that reads during an outage goes on from its own position in the restored tier`() throws {
+        try simulate { clock in
+            let database = Database(clock: clock)
+            try await database.withProcess { former in
+                try await clock.sleep(for: .seconds(2))
+                let backup = try await database.backUpLease()
+                former.link.isCut.withLock { $0 = true }
+                try await database.withProcess { reader throws in
+                    try await clock.sleep(for: .seconds(6))
+                    former.link.isCut.withLock { $0 = false }
+                    database.commits.add(1)
+                    try await clock.sleep(for: .seconds(6))
+                    _ = try await [1, 2].asyncMap { try await database.row($0, through: reader) }
+
+                    for process in [former, reader] { process.link.isCut.withLock { $0 = true } }
+                    try await clock.sleep(for: .seconds(6))
+                    _ = try await database.shared.tier.write([backup], in: ClaimRecords.namespace)
+                    for process in [former, reader] { process.link.isCut.withLock { $0 = false } }
+                    try await clock.sleep(for: .seconds(6))
+                    try await database.withProcess { new throws in
+                        let rows = try await [1, 2].asyncMap { try await new.cache.get($0) }
+                        #expect(rows == [nil, 0])
+                    }
+                }
+            }
+        }
+    }
+
+    @Test(arguments: [false, true])
+    func `a reader takes no lost reply and no evicted lease for a restore`(isEvicted: Bool) throws {
+        try simulate { clock in
+            let database = Database(clock: clock)
+            try await database.withProcess { process throws in
+                try await clock.sleep(for: .milliseconds(2500))
+                let before = database.shared.tier.counts.invalidations
+                if isEvicted {
+                    database.shared.tier.evict(try await database.backUpLease().key, in: ClaimRecords.namespace)
+                }
+                process.link.losesNextReply.withLock { $0 = !isEvicted }
+                for row in 1...20 {
+                    database.commits.add(row)
+                    try await clock.sleep(for: .milliseconds(200))
+                }
+                // The tags of each row and of its table.
+                #expect(database.shared.tier.counts.invalidations - before == 40)
             }
         }
     }
