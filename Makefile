@@ -228,7 +228,7 @@ oldest: ## Test what uses other packages with the lowest versions that the manif
 	@.ci/quietly .ci/oldest.py .build-oldest/holdfast $(SWIFT) package $(OLDEST)
 	@$(call build-and-test,$(OLDEST) $(INDEX) $(UNCHECKED) -debug-info-format none,--experimental-maximum-parallelization-width 4)
 
-platforms: ## Test with Swift 6.2, on emulated arm64, and in the images of Setup.md, as root (ONLY=swift-6.2,arm64,images; 80 minutes)
+platforms: ## Test with Swift 6.2, on emulated arm64, and in the images of Setup.md, as root (ONLY=swift-6.2,arm64,images; 2 hours)
 	@.ci/bootstrap python3 debootstrap
 	@HOLDFAST_ONLY= Tests/Platforms/run $(ONLY)
 
