@@ -127,7 +127,6 @@ extension Judge {
         let verdicts = self.history.verdicts.filter { $0.time > self.history.time.lowerBound + 2 * Self.timeToNotice }
         let isWrong = verdicts.map { verdict in
             verdict.status != "well" && !causes.contains { $0.contains(verdict.time) }
-                && !self.repeatsFirstReportOfRollback(verdict)
         }
         return verdicts.indices.filter { isWrong[$0] && ($0 == 0 || !isWrong[$0 - 1]) }.map { index in
             let verdict = verdicts[index]
@@ -136,18 +135,6 @@ extension Judge {
                 at: verdict.time
             )
             return Finding("the verdict is not well while all works", [event])
-        }
-    }
-
-    /// Whether a verdict only repeats that a replica of 0.6, which has just started, has no bus.
-    ///
-    /// That version also reports a bus that is still connecting. Only its program has a commit after its name.
-    private func repeatsFirstReportOfRollback(_ verdict: History.Verdict) -> Bool {
-        guard verdict.problems.count == 1, let problem = verdict.problems.first,
-            problem.hasPrefix("SoakShop-"), problem.contains("is cut off from the bus")
-        else { return false }
-        return self.history.incidents.contains { incident in
-            incident.kind == .start && incident.time.extended(by: Self.timeToRecover).contains(verdict.time)
         }
     }
 }

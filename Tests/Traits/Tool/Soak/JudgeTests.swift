@@ -226,22 +226,6 @@ struct JudgeTests {
         #expect(self.broken == ["honest"])
     }
 
-    @Test(
-        "Only a replica of 0.6 may report its bus as failing, and only while it starts",
-        arguments: [
-            (["SoakShop-1735740e[7]@vm is cut off from the bus"], 102, []),
-            (["SoakShop-1735740e[7]@vm is cut off from the bus"], 107, ["honest"]),
-            (["SoakShop-1735740e[7]@vm is cut off from the bus", "loads fail"], 102, ["honest"]),
-            (["SoakShop-1735740e[7]@vm cannot use the shared tier"], 102, ["honest"]),
-            (["SoakShop[7]@vm is cut off from the bus"], 102, ["honest"]),
-        ] as [([String], Int, [String])]
-    )
-    mutating func rollback(problems: [String], second: Int, broken: [String]) {
-        self.incident(.start, during: 100...101)
-        self.history.verdicts[second] = History.Verdict(time: Double(second), status: "warning", problems: problems)
-        #expect(self.broken == broken)
-    }
-
     @Test("On an orderly day, no incident excuses a repeated effect, a warning or an alert")
     mutating func orderlyDay() {
         self.incident(.store(restartsSource: false), during: 100...101)
