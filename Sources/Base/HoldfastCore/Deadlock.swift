@@ -34,12 +34,15 @@ public struct Deadlock: Sendable, Hashable {
 
 extension Deadlock: CustomStringConvertible {
     /// The cycle in one line: who waits for which resource, and who holds it.
-    public var description: String {
+    public var description: String { self.text(naming: \.description) }
+
+    /// The same with other names for the resources.
+    package func text(naming name: (Resource) -> String) -> String {
         self.cycle.map { edge in
             let waiter = edge.from.waiter.owner?.description ?? "an unknown owner"
             let blocker = (edge.grant?.owner ?? edge.to.waiter.owner)?.description ?? "an unknown owner"
             let relation = edge.grant == nil ? "behind" : "held by"
-            return "\(waiter) waits for \(edge.from.resource) \(relation) \(blocker)"
+            return "\(waiter) waits for \(name(edge.from.resource)) \(relation) \(blocker)"
         }.joined(separator: ", ")
     }
 }

@@ -25,6 +25,22 @@ extension Resource {
         let parts = self.name.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false).dropFirst()
         return parts.count < 2 ? nil : parts.map { PercentEncoding.decode(Substring($0)) ?? "" }
     }
+
+    /// The name for logs and traces: that of a cache's lock ends after the name of the cache.
+    package var nameInLogs: String { self.cachePath == nil ? self.name : Self.cuttingCacheKeys(from: self.name) }
+
+    /// Cuts a message off where the key in the name of a cache's lock begins, because nothing marks the end of a key.
+    static func cuttingCacheKeys(from message: String) -> String {
+        let bytes = Array(message.utf8)
+        for start in bytes.indices where start == 0 || " '\"({".utf8.contains(bytes[start - 1]) {
+            let rest = bytes[start...]
+            guard let prefix = [Self.loadPrefix, Self.writePrefix].first(where: { rest.starts(with: $0.utf8) }),
+                let slash = rest.dropFirst(prefix.utf8.count).firstIndex(of: UInt8(ascii: "/"))
+            else { continue }
+            return String(decoding: bytes[...slash], as: UTF8.self) + "…"
+        }
+        return message
+    }
 }
 
 extension ResourcePattern {

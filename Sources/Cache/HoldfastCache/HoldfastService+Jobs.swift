@@ -2,6 +2,7 @@
 
 public import Holdfast
 public import HoldfastCore
+import HoldfastSupport
 import Synchronization
 
 #if canImport(FoundationEssentials)
@@ -120,7 +121,7 @@ extension HoldfastService {
         let service = self.caches
         let invalidator = ChangeFeedInvalidator(feed, invalidating: caches, tags: tags, clock: service.clock.sleeper) {
             // A failure that lasts is logged as that of a part.
-            if let error = $0, service.failures[.feed] == nil { service.warn("\(error)") }
+            if let error = $0, service.failures[.feed] == nil { service.warn(ErrorText.forLog(error)) }
         }
         try self.jobs.add { await invalidator.follow() }
         self.jobs.note(feed)

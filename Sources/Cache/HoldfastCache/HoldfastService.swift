@@ -2,6 +2,7 @@
 
 public import Holdfast
 package import HoldfastCore
+import HoldfastSupport
 import Synchronization
 
 #if ServiceLifecycle
@@ -284,7 +285,7 @@ public final class HoldfastService: Sendable {
     /// Runs one of the parts; its error ends all of them.
     private func run(_ part: () async throws -> Void) async {
         do { try await part() } catch {
-            self.locks.log?.log("the service ends", at: .error, fields: [LockNames.error: "\(error)"])
+            self.locks.log?.log("the service ends", at: .error, fields: [LockNames.error: ErrorText.forLog(error)])
             self.fail(error)
             // Also if the caches could not even start.
             self.caches.stopped.wake(.stopped)

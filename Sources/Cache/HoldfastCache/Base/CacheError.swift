@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastSupport
 
 /// An error of a cache.
 ///
 /// Errors of loaders and writers, and `CancellationError`, reach callers unchanged. Messages name keys only where the
-/// caller gave them, and never contain values or credentials.
+/// caller gave them, and never contain values or credentials. A message that you give to ``init(_:_:underlying:)`` is logged.
 public struct CacheError: Error, Sendable {
     /// The kind of an error.
     ///
@@ -93,6 +94,10 @@ public struct CacheError: Error, Sendable {
 extension CacheError: CustomStringConvertible {
     /// The code and the message.
     public var description: String { "\(self.code): \(self.message)" }
+}
+
+extension CacheError: LoggableError {
+    package var logText: String { self.description }
 }
 
 /// Thrown by a loader when a key has no value.

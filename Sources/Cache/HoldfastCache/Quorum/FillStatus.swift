@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCore
+import HoldfastSupport
 
 /// What has become of the last ``QuorumFill``, unless it has succeeded; a row among the signs of the drivers.
 enum FillStatus {
@@ -39,7 +40,7 @@ enum FillStatus {
     }
 
     init(after error: any Error) {
-        let cause = (error as? CacheError)?.message ?? "\(error)"
+        let cause = (error as? CacheError)?.message ?? ErrorText.forLog(error)
         self = error is FillRoom.Shortage ? .lacksRoom(cause) : .failed(cause)
     }
 }

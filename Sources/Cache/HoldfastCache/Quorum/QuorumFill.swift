@@ -2,6 +2,7 @@
 
 import Holdfast
 import HoldfastCore
+import HoldfastSupport
 import Synchronization
 
 /// One pass over a ``QuorumTable``, which fills the servers that are new or have restarted.
@@ -34,7 +35,7 @@ struct QuorumFill {
             } catch {
                 guard !Task.isCancelled, table.clock.now >= nextLog else { continue }
                 nextLog = table.clock.now.after(Self.logInterval)
-                log?.log("sessions are not on all servers", at: .warning, fields: ["error": "\(error)"])
+                log?.log("sessions are not on all servers", at: .warning, fields: ["error": ErrorText.forLog(error)])
             }
         } while (try? await table.clock.sleep(for: Self.interval)) != nil
     }
@@ -195,7 +196,8 @@ struct QuorumFill {
 /// The memory of a server that has a limit.
 struct FillRoom {
     /// The error of a pass that would not leave enough for the writes of the service.
-    struct Shortage: Error, CustomStringConvertible {
+    struct Shortage: LoggableError, CustomStringConvertible {
+        var logText: String { self.description }
         let description: String
     }
 

@@ -153,7 +153,7 @@ struct CacheEventLog: CacheObserver {
         static func part(_ part: CachePart) -> Field { Field(key: CacheNames.part, value: "\(part)") }
         static func duration(_ duration: Duration) -> Field { Field(key: "duration", value: duration.brief) }
         static func reason(_ reason: String) -> Field { Field(key: CacheNames.reason, value: reason) }
-        static func error(_ error: any Error) -> Field { Field(key: "error", value: ErrorText.detailed(error)) }
+        static func error(_ error: any Error) -> Field { Field(key: "error", value: ErrorText.forLog(error)) }
         static func count(_ count: Int) -> Field { Field(key: "count", value: "\(count)") }
     }
 }

@@ -12,7 +12,8 @@ public import Logging
 ///
 /// Frequent events such as loads have the levels `trace` and `debug`. Events that affect callers, such as a failed
 /// load, have the level `info`. Events that need attention, such as an outage of the shared tier or changes that could
-/// not be written to the source, have the level `warning` or `error`. Keys and values are never logged.
+/// not be written to the source, have the level `warning` or `error`. Keys and values are never logged: an error of
+/// your code is logged by its type, its enum case and its SQLSTATE, without its description.
 public struct CacheLoggingObserver: CacheObserver {
     let log: CacheEventLog
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastSupport
 import Synchronization
 
 extension Engine {
@@ -62,7 +63,7 @@ extension Engine {
         var logged: String?
         while true {
             do { return try await self.store.run() } catch  where !Task.isCancelled && !endsService(error) {
-                let text = "\(error)"
+                let text = ErrorText.forLog(error)
                 if exchange(&logged, with: text) != text {
                     self.log?.log("the store refuses, and is asked again", at: .error, fields: [LockNames.error: text])
                 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastSupport
 import Synchronization
 
 /// The state that all functions of a lock service share: waiting requests, held leases and deadlines.
@@ -292,7 +293,7 @@ final class Engine: Sendable {
     }
 
     private static func deadlineLoss(of resource: Resource, cause: (any Error)?) -> LockError {
-        let reason = cause.map { " (last error: \(($0 as? LockError)?.message ?? "\($0)"))" } ?? ""
+        let reason = cause.map { " (last error: \(($0 as? LockError)?.message ?? ErrorText.forLog($0)))" } ?? ""
         return LockError(
             .lost,
             "the lock on \(resource) was lost: no renewal was confirmed before its deadline\(reason)",

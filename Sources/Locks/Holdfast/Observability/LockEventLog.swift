@@ -44,9 +44,10 @@ struct LockEventLog: JobObserver {
             self.sink.log(
                 "the release of a lock failed; it is repeated until the lease expires",
                 at: .warning,
-                fields: [LockNames.resource: resource.name, LockNames.error: "\(error)"]
+                fields: [LockNames.resource: resource.nameInLogs, LockNames.error: ErrorText.forLog(error)]
             )
-        case .deadlock(let deadlock): self.sink.log("deadlock found: \(deadlock)", at: .warning)
+        case .deadlock(let deadlock):
+            self.sink.log("deadlock found: \(deadlock.text(naming: \.nameInLogs))", at: .warning)
         case .converted(let grant, let waited):
             self.log("lock mode changed", at: .debug, of: grant) { [LockNames.waitDuration: "\(waited.inSeconds)"] }
         case .signalsInterrupted: self.sink.log("lock signals were interrupted; waiting requests ask again", at: .info)
@@ -80,7 +81,7 @@ struct LockEventLog: JobObserver {
             message,
             at: level,
             fields: more().merging([
-                LockNames.resource: grant.resource.name, LockNames.lockMode: "\(grant.mode)",
+                LockNames.resource: grant.resource.nameInLogs, LockNames.lockMode: "\(grant.mode)",
                 LockNames.owner: "\(grant.owner)", LockNames.fencingToken: "\(grant.fencingToken)",
             ]) { $1 }
         )
@@ -90,10 +91,10 @@ struct LockEventLog: JobObserver {
 extension LockEvent.Failure {
     fileprivate var fields: [String: String] {
         var fields = [
-            LockNames.resource: self.resource.name, LockNames.lockMode: "\(self.mode)",
+            LockNames.resource: self.resource.nameInLogs, LockNames.lockMode: "\(self.mode)",
             LockNames.lockOutcome: self.outcome.rawValue, LockNames.waitDuration: "\(self.waited.inSeconds)",
         ]
-        fields[LockNames.error] = self.error.map { "\($0)" }
+        fields[LockNames.error] = self.error.map(ErrorText.forLog)
         return fields
     }
 }

@@ -2,6 +2,7 @@
 
 import Dispatch
 import HoldfastCore
+import HoldfastSupport
 import HoldfastSystem
 import Synchronization
 
@@ -81,7 +82,7 @@ public final class SlowOperationLog: StoreCallObserver {
         self.record(
             call.operation.rawValue,
             of: self.store,
-            name: call.resource?.name,
+            name: call.resource?.nameInLogs,
             duration: call.duration,
             error: call.error
         )
@@ -110,7 +111,7 @@ public final class SlowOperationLog: StoreCallObserver {
             operation: operation,
             name: name,
             process: self.process,
-            error: error.map { String("\($0)".prefix(Self.maximumErrorLength)) }
+            error: error.map { String(ErrorText.forLog($0).prefix(Self.maximumErrorLength)) }
         )
         let isFirst = self.waiting.withLock { waiting in
             guard waiting.count < Self.maximumWaiting else { return false }

@@ -2,6 +2,7 @@
 
 #if Tracing
 import HoldfastCore
+import HoldfastSupport
 public import Tracing
 
 /// Records lock events as spans of swift-distributed-tracing.
@@ -29,10 +30,10 @@ public struct TracingObserver: LockObserver {
             }
         case .notAcquired(let failure):
             self.record(LockNames.acquireSpan, lasting: failure.waited) { span in
-                span.attributes[LockNames.resource] = failure.resource.name
+                span.attributes[LockNames.resource] = failure.resource.nameInLogs
                 span.attributes[LockNames.lockMode] = failure.mode.description
                 span.attributes[LockNames.lockOutcome] = failure.outcome.rawValue
-                if failure.outcome == .failed, let error = failure.error { span.recordError(error) }
+                if failure.outcome == .failed, let error = failure.error { span.recordError(Self.traced(error)) }
             }
         case .released(let grant, let reply, let held):
             self.record(LockNames.holdSpan, lasting: held) { span in
@@ -69,10 +70,17 @@ public struct TracingObserver: LockObserver {
     }
 
     private static func describe(_ grant: Grant, in span: any Span) {
-        span.attributes[LockNames.resource] = grant.resource.name
+        span.attributes[LockNames.resource] = grant.resource.nameInLogs
         span.attributes[LockNames.lockMode] = grant.mode.description
         span.attributes[LockNames.owner] = grant.owner.description
         span.attributes[LockNames.fencingToken] = Int64(clamping: grant.fencingToken.rawValue)
+    }
+
+    /// Returns an error whose text is that of the log.
+    private static func traced(_ error: any Error) -> LockError {
+        let text = ErrorText.forLog(error)
+        guard let code = (error as? LockError)?.code else { return LockError(.storeUnavailable, text) }
+        return LockError(code, String(text.trimmingPrefix("\(code): ")))
     }
 
     /// A point in wall-clock time, which spans require.
