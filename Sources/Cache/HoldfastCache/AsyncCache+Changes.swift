@@ -105,7 +105,7 @@ extension AsyncCache {
     /// Needs one round trip for any number of entries.
     ///
     /// - Parameter prefix: The prefix, compared by bytes after Unicode normalization.
-    /// - Throws: As ``remove(_:)-(Self.Key)``.
+    /// - Throws: As ``remove(_:)-(Self.Key)``, or ``CacheError/Code/invalidArgument`` in a shared cache that encrypts.
     public func invalidate(prefix: String) async throws where Key: CacheKey {
         guard let shared = self.shared else { return self.memory.invalidate(prefix: prefix) }
         try await shared.invalidate(.prefix(prefix))

@@ -413,7 +413,8 @@ extension Cache {
 
     func invalidate(tag: String, from origin: DependentCaches.Origin) {
         self.generations.invalidate(tag: tag, at: self.service.clock.now)
-        self.dependents.invalidate(tag: tag, from: origin)
+        let isHidden = self.hidesNames && tag != self.service.sourceTag && tag != CacheLimits.anyTag
+        self.dependents.invalidate(tag: tag, isHidden: isHidden, from: origin)
     }
 
     /// Removes all entries.

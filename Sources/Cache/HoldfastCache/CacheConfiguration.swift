@@ -63,12 +63,13 @@ public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sen
     /// Encrypts the values in the shared tier and in the journal of ``writing``; `nil`, the default, does not.
     ///
     /// A cache that encrypts uses a value in clear only if a process with the keys has signed it; see
-    /// ``encryptsValues``. Keys, tags and lifetimes are authenticated and not encrypted.
+    /// ``encryptsValues``. Its tier, bus, locks and reports get only keyed hashes of its keys and tags, so it cannot
+    /// invalidate or warm a prefix. Lifetimes are authenticated and not encrypted. The journal has keys in clear.
     public var encryption: (any CacheEncryption)?
     /// Whether a cache with ``encryption`` writes encrypted values.
     ///
-    /// `true` by default. With `false`, the first step of introducing encryption, it writes signed values in clear and reads
-    /// both forms.
+    /// `true` by default. With `false`, it shares the entries of a cache without encryption: it writes signed values under
+    /// keys in clear. It still reads an encrypted journal.
     public var encryptsValues = true
     /// Whether values are written compressed, encrypted and with their schema version, and not only read that way.
     ///
@@ -173,6 +174,12 @@ public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sen
         }
         try self.writing?.validate()
         try self.options.validate()
+    }
+
+    /// Returns the names of keys and tags outside of the process; `nil` unless the cache writes encrypted values.
+    func hiddenNames(in namespace: String) throws(CacheError) -> HiddenNames? {
+        guard let encryption = self.encryption, ValuePacking(self).encrypts else { return nil }
+        return try HiddenNames(in: namespace, encryption: encryption)
     }
 }
 

@@ -2,6 +2,7 @@
 
 public import Holdfast
 public import HoldfastCore
+import HoldfastSupport
 import Synchronization
 
 #if ServiceLifecycle
@@ -252,6 +253,7 @@ public final class CacheService: Sendable {
         if let tierClient = cache.tierClient {
             self.tasks.add { await tierClient.recovery.run() }
             self.tasks.add { await cache.searchMissedInvalidations(in: tierClient) }
+            if let foreign = tierClient.foreignEntries { self.tasks.add { await foreign.run(for: cache) } }
         }
         if let behind = cache.source?.behind {
             self.tasks.add {
@@ -400,7 +402,7 @@ public final class CacheService: Sendable {
         }
         let (phase, failure) = self.state.withLock { ($0.phase, $0.failure) }
         guard phase == .draining || phase == .stopped else { return }
-        let cause = failure.map { ": \(($0 as? CacheError)?.message ?? "\($0)")" } ?? ""
+        let cause = failure.map { ": \(($0 as? CacheError)?.message ?? ErrorText.forLog($0))" } ?? ""
         throw CacheError(.notRunning, "the cache service has stopped\(cause)", underlying: failure)
     }
 

@@ -88,8 +88,11 @@ extension Cache: ErasedCache {
     var writesBehind: Bool { self.source?.behind != nil }
     var hasWeigher: Bool { self.weigher != nil }
 
+    /// Boxes a key with its name in the tier, which claims, locks, messages and reports use too.
     func box(_ key: Key, hash: UInt64? = nil) -> BoxedKey {
-        BoxedKey(key, hash: hash ?? Self.hash(key), name: self.tierClient == nil ? "" : self.keyName?(key) ?? "")
+        let text = self.tierClient == nil ? "" : self.keyName?(key) ?? ""
+        let hidden = self.tierClient?.names?.key(text)
+        return BoxedKey(key, hash: hash ?? Self.hash(key), name: hidden?.names[0] ?? text, hidden: hidden)
     }
 
     func box(value: Value) -> BoxedContent { BoxedContent(value, isOptional: self.isOptional) }

@@ -90,9 +90,14 @@ extension CacheService {
         guard !configuration.guardsLoadsWithLocks || self.locks != nil else {
             throw CacheError(.invalidArgument, "guardsLoadsWithLocks needs a lock service; pass locks: to CacheService")
         }
+        guard configuration.encryption == nil || !tier.traits.servers.contains(where: \.hasForeignKeys) else {
+            throw CacheError(.invalidArgument, "a cache that is shared with another language cannot have encryption")
+        }
         try Self.check(name)
-        let tierClient = TierClient(name, configuration: configuration, codec: codec, tier: tier, service: self)
+        let tierClient = try TierClient(name, configuration: configuration, codec: codec, tier: tier, service: self)
         let memory = Cache(name: name, configuration: configuration, service: self, tierClient: tierClient)
+        // The versions in memory are those of the former names.
+        tierClient.names?.watchSecret { [generations = memory.generations] in generations.requireRevalidation() }
         let shared = SharedCache(memory)
         _ = try self.add(memory) { try await shared.remove($0) }
         return shared

@@ -45,7 +45,7 @@ extension TierOperator {
 
     /// Explains whether services can use the entry of a key, and who loads it.
     package func explain(_ key: String, in cache: String) async throws -> EntryExplanation {
-        let inspector = try await self.open(cache, key: key)
+        let inspector = try await self.open(cache, naming: key)
         let found = try await Self.find(key, in: inspector)
         let lock: EntryExplanation.Lock
         do {
@@ -73,7 +73,7 @@ extension TierOperator {
 
     /// Returns the value of a key, or why it is not shown.
     package func value(of key: String, in cache: String) async throws -> ShownValue {
-        let found = try await Self.find(key, in: try await self.open(cache, key: key))
+        let found = try await Self.find(key, in: try await self.open(cache, naming: key))
         let isCompressed = found.envelope?.form?.compression ?? 0 != 0
         let trained = isCompressed ? await self.formats.trained(cache, self.tier) : nil
         let reader = StoredValueReader(namespace: cache, formats: self.formats, encryption: nil, trained: trained)
@@ -82,7 +82,7 @@ extension TierOperator {
 
     /// Removes a key from the tier and from the memory of all processes.
     package func remove(_ key: String, in cache: String) async throws -> TierEditor.Removal {
-        let editor = TierEditor(try await self.open(cache, key: key), bus: self.bus, clock: self.clock.sleeper)
+        let editor = TierEditor(try await self.open(cache, naming: key), bus: self.bus, clock: self.clock.sleeper)
         return try await editor.remove(typed: [key]).first ?? TierEditor.Removal(key: key)
     }
 
@@ -94,7 +94,7 @@ extension TierOperator {
             throw CacheError(.invalidArgument, "a tag or a prefix must not be empty")
         }
         try CacheLimits.check(scope, in: cache)
-        let inspector = try await self.open(cache)
+        let inspector = try await self.open(cache).naming(scope, with: self.encryption, isExpected: false)
         // A new editor is a new sender on the bus, so that processes that have started since the last change notice no gap.
         let editor = TierEditor(inspector, bus: self.bus, clock: self.clock.sleeper)
         let (generation, untold) = try await editor.setGeneration(of: scope)
@@ -127,6 +127,13 @@ extension TierOperator {
             return hasMore
         }
         return hasMore == true
+    }
+
+    /// Returns the inspector that gives a typed key the name that the services of a cache give it.
+    private func open(_ cache: String, naming key: String) async throws -> TierInspector {
+        try CacheLimits.check([key], in: cache)
+        return try await self.open(cache, key: self.encryption == nil ? key : nil)
+            .naming(with: self.encryption, isExpected: false, key: key)
     }
 
     private static func find(_ key: String, in inspector: TierInspector) async throws -> TierInspector.Inspection {

@@ -28,6 +28,8 @@ package final class TierOperator: Sendable {
     let bus: (any CacheBus)?
     let locks: LockService?
     let formats: ValueFormats
+    /// The keys that name the entries of encrypted caches; their values are not shown.
+    let encryption: (any CacheEncryption)?
     let clock: CacheClock
     let exchange: ReportExchange?
     let sizes: SharedQuery<[UInt8], (TierSizes, time: Int64)>
@@ -43,7 +45,13 @@ package final class TierOperator: Sendable {
 
     /// Creates the operator that a user has described.
     package convenience init(_ caches: CacheOperator) {
-        self.init(tier: caches.tier, bus: caches.bus, locks: caches.locks, clock: caches.clock)
+        self.init(
+            tier: caches.tier,
+            bus: caches.bus,
+            locks: caches.locks,
+            encryption: caches.encryption,
+            clock: caches.clock
+        )
     }
 
     /// Creates an operator, which runs neither the tier nor the bus.
@@ -52,8 +60,10 @@ package final class TierOperator: Sendable {
         bus: (any CacheBus)? = nil,
         locks: LockService? = nil,
         formats: ValueFormats = ValueFormats(),
+        encryption: (any CacheEncryption)? = nil,
         clock: any LeaseClock = ContinuousClock()
     ) {
+        self.encryption = encryption
         let clock = CacheClock(clock)
         (self.tier, self.bus, self.locks, self.formats, self.clock) = (tier, bus, locks, formats, clock)
         self.exchange = ReportExchange(tier)

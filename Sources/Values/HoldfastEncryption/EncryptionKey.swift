@@ -43,7 +43,7 @@ public struct EncryptionKey: Sendable, Identifiable {
         try self.init(id: id, algorithm: algorithm, key: SymmetricKey(data: bytes))
     }
 
-    private init(id: UInt32, algorithm: EncryptionAlgorithm, key: SymmetricKey) throws(KeyRingError) {
+    init(id: UInt32, algorithm: EncryptionAlgorithm, key: SymmetricKey) throws(KeyRingError) {
         self.id = id
         self.algorithm = algorithm
         do {
@@ -61,6 +61,8 @@ public struct EncryptionKey: Sendable, Identifiable {
     public static func random(for algorithm: EncryptionAlgorithm = .xaes256GCM) throws(KeyRingError) -> EncryptionKey {
         try EncryptionKey(id: .random(in: .min ... .max), algorithm: algorithm, key: SymmetricKey(size: .bits256))
     }
+
+    var secret: SymmetricKey { self.cipher.secret.key }
 
     /// The secret as text for a file of keys.
     var base64: String { self.cipher.secret.key.withUnsafeBytes { Data($0).base64EncodedString() } }

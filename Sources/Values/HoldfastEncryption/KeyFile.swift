@@ -25,7 +25,8 @@ public import Foundation
 /// 3. Wait until all processes have the file, and then for the longest lifetime of cached values.
 /// 4. ``retiring(_:at:afterLifetime:)`` the previous key, and distribute the file.
 ///
-/// Each step returns a new value, whose ``text`` replaces the file. Comments stay.
+/// Each step returns a new value, whose ``text`` replaces the file. Comments stay. The first promotion adds a line with
+/// the id `6e616d65`. It keeps the secret that hashes keys and tags, so that entries keep their names.
 public struct KeyFile: Sendable {
     /// What a key is used for.
     public enum Role: String, Sendable, Hashable, CaseIterable {
@@ -98,8 +99,15 @@ public struct KeyFile: Sendable {
     /// The text of the file, with the secrets.
     public var text: String { self.lines.secret.map(\.text).joined(separator: self.newline) }
 
-    /// The keys in the order of the file.
-    public var entries: [Entry] { self.lines.secret.compactMap(\.entry) }
+    /// The keys that encrypt and decrypt, in the order of the file.
+    public var entries: [Entry] { self.lines.secret.compactMap(\.entry).filter { !Self.isForNames($0) } }
+
+    /// The key that hashes keys and tags; `nil` before the first promotion.
+    var keyForNames: EncryptionKey? { self.lines.secret.compactMap(\.entry).first(where: Self.isForNames)?.key }
+
+    private static func isForNames(_ entry: Entry) -> Bool {
+        entry.key.id == NameSecret.keyID && entry.role != .primary
+    }
 
     /// Adds a key: the first one of a file as the primary key, others for a later promotion.
     ///
@@ -139,11 +147,23 @@ public struct KeyFile: Sendable {
             throw self.failure("some processes may not have the key \(name) yet; promote it after \(end)")
         }
         return self.replacing(
-            self.lines.secret.map { line in
+            try self.linesKeepingNames().map { line in
                 if line.entry?.key.id == id { return line.changing(to: .primary, at: now) }
                 return line.entry?.role == .primary ? line.changing(to: .previous, at: now) : line
             }
         )
+    }
+
+    /// Returns the lines with one for the secret that hashes keys and tags now, before those of the keys.
+    private func linesKeepingNames() throws(KeyRingError) -> [KeyLine] {
+        var lines = self.lines.secret
+        guard self.keyForNames == nil, let primary = self.entries.first(where: { $0.role == .primary }) else {
+            return lines
+        }
+        let entry = Entry(key: try NameSecret(of: primary.key).key(), role: .previous, since: nil)
+        let line = KeyLine(entry, comment: "# keep this line: it hashes keys and tags")
+        lines.insert(line, at: lines.firstIndex { $0.entry != nil } ?? 0)
+        return lines
     }
 
     /// Removes a key that is not needed any more.

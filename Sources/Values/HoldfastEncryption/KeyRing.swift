@@ -14,12 +14,15 @@ public import HoldfastCache
 public struct KeyRing: CacheEncryption {
     private let primary: EncryptionKey
     private let keys: [UInt32: EncryptionKey]
+    /// The secrets of names, that of this process first.
+    private let nameSecrets: [NameSecret]
 
     /// Creates a ring.
     ///
     /// - Parameters:
     ///   - primary: The key that encrypts.
-    ///   - others: Keys that only decrypt.
+    ///   - others: Keys that only decrypt. One with the id `0x6e616d65` hashes keys and tags instead. Without it the primary
+    ///     key does, so all entries are misses after that is replaced.
     /// - Throws: ``KeyRingError`` if two keys have the same id or the same secret.
     public init(primary: EncryptionKey, others: [EncryptionKey] = []) throws(KeyRingError) {
         var keys = [primary.id: primary]
@@ -28,6 +31,9 @@ public struct KeyRing: CacheEncryption {
             keys[key.id] = key
         }
         self.primary = primary
+        let naming = keys[NameSecret.keyID].map { [$0] } ?? [primary] + others
+        self.nameSecrets = naming.map(NameSecret.init(of:))
+        if primary.id != NameSecret.keyID { keys[NameSecret.keyID] = nil }
         self.keys = keys
     }
 
@@ -59,6 +65,12 @@ public struct KeyRing: CacheEncryption {
         guard let key = self.keys[value.keyID] else { throw CacheEncryptionError.unknownKey(value.keyID) }
         return try key.open(value.bytes, authenticating: context)
     }
+
+    /// Hashes a key or a tag with the key for names, or else with each key.
+    ///
+    /// - Parameter bytes: The name.
+    /// - Returns: The hashes, that of the primary key first.
+    public func keyedHashes(of bytes: [UInt8]) -> [KeyedHash] { self.nameSecrets.map { $0.hash(of: bytes) } }
 }
 
 extension KeyRing: CustomStringConvertible {

@@ -24,7 +24,8 @@ extension KeyRing {
                     : "no key is the primary one; write the word primary into the line of the key that encrypts"
             )
         }
-        try self.init(primary: primary.key, others: entries.filter { $0.role != .primary }.map(\.key))
+        let others = entries.filter { $0.role != .primary }.map(\.key)
+        try self.init(primary: primary.key, others: others + [file.keyForNames].compactMap(\.self))
     }
 
     /// Reads the keys in a file that only its owner can read.

@@ -70,6 +70,12 @@ public final class RotatingKeyRing: CacheEncryption {
     public func open(_ value: SealedValue, authenticating context: [UInt8]) throws -> [UInt8] {
         try self.current.open(value, authenticating: context)
     }
+
+    /// Hashes a key or a tag as the current ring does.
+    ///
+    /// - Parameter bytes: The name.
+    /// - Returns: The hashes.
+    public func keyedHashes(of bytes: [UInt8]) -> [KeyedHash] { self.current.keyedHashes(of: bytes) }
 }
 
 extension RotatingKeyRing: CustomStringConvertible {

@@ -142,6 +142,9 @@ extension BusMessage.Change {
         }
     }
 
+    /// The same change of another key, tag or prefix.
+    func with(text: String) -> Self { self.parts.map { Self(kind: $0.kind, number: $0.number, text: text) } ?? self }
+
     fileprivate init(kind: UInt8, number: UInt64, text: String) {
         switch kind {
         case 1: self = .changed(key: text, version: number)

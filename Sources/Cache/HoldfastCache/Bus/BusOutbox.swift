@@ -112,7 +112,9 @@ package struct BusOutbox: Sendable {
     /// Adds a change.
     package mutating func add(_ change: BusMessage.Change, in namespace: String) {
         guard let (kind, number, text) = change.parts else { return }
-        let subject = Subject(kind: kind, text: Array(text.utf8), side: self.hasFallback ? number & 1 : 0)
+        // What follows a hidden name differs each time.
+        let name = HiddenNames.name(inMessage: text) ?? text[...]
+        let subject = Subject(kind: kind, text: Array(name.utf8), side: self.hasFallback ? number & 1 : 0)
         let isQueued =
             switch change {
             case .refreshed: self.loads.add(change, about: subject, in: namespace)

@@ -287,13 +287,19 @@ extension TierClient {
         do throws(EntryRejection) { _ = try self.content(verdict, for: text) } catch {
             (standing, rejection) = (.unreadable(error.detail), error.reason)
         }
+        let revealed = verdict.envelope.map { (try? self.names?.revealing($0)) ?? $0 }
+        if case .invalidated(.tag(let name)) = standing, let tags = revealed?.tags,
+            let index = self.storedNames(of: tags).firstIndex(of: name)
+        {
+            standing = .invalidated(.tag(tags[index]))
+        }
         var result = CacheExplanation.Tier(name: self.tier.name, standing: standing)
         result.rejection = rejection
         result.version = entry.version
         result.age = entry.age
         result.size = entry.payload?.count ?? 0
         result.holdOff = entry.holdOff
-        guard let envelope = verdict.envelope else { return result }
+        guard let envelope = revealed else { return result }
         result.codec = envelope.codec
         result.isNegative = envelope.isNotFound
         result.freshFor = envelope.freshFor == .max ? nil : .nanoseconds(envelope.freshFor) - entry.age

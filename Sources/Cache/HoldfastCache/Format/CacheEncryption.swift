@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Encrypts the values that a cache stores outside of its process, and decrypts them.
+/// Encrypts the values that a cache stores outside of its process, and hides their keys and tags.
 ///
 /// The cache passes as `context` what makes a value valid: its namespace, key, lifetimes and tags. A value that is
 /// moved to another key, or whose lifetime is changed, cannot be opened. An error of ``open(_:authenticating:)`` is a
@@ -23,6 +23,41 @@ public protocol CacheEncryption: Sendable {
     /// - Returns: The value.
     /// - Throws: ``CacheEncryptionError``.
     func open(_ value: SealedValue, authenticating context: [UInt8]) throws -> [UInt8]
+
+    /// Returns the hashes under which a key or a tag is known outside of the process, such as HMAC-SHA-256.
+    ///
+    /// The first hash names the entries of this process. Keep its secret when you replace keys, because another secret
+    /// makes all entries misses. While a secret is being replaced, also return the hashes of the secrets that other
+    /// processes may use: each change then removes their entries too.
+    ///
+    /// By default there are none, and the encryption serves only the journal of a local cache.
+    ///
+    /// - Parameter bytes: The name.
+    /// - Returns: At least one hash.
+    func keyedHashes(of bytes: [UInt8]) -> [KeyedHash]
+}
+
+extension CacheEncryption {
+    /// None.
+    public func keyedHashes(of bytes: [UInt8]) -> [KeyedHash] { [] }
+}
+
+/// A hash that only a process with a secret can compute.
+public struct KeyedHash: Sendable, Hashable {
+    /// The id of the secret, which is the same in all processes and differs for different secrets.
+    public var secretID: UInt32
+    /// At least 16 bytes; further ones are not used.
+    public var bytes: [UInt8]
+
+    /// Creates a hash.
+    ///
+    /// - Parameters:
+    ///   - secretID: The id of the secret.
+    ///   - bytes: The hash.
+    public init(secretID: UInt32, bytes: [UInt8]) {
+        self.secretID = secretID
+        self.bytes = bytes
+    }
 }
 
 /// An encrypted value and the id of its key.

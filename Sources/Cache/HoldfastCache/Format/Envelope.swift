@@ -73,7 +73,9 @@ package struct Envelope: Sendable, Hashable {
     /// The maximum length of an entity tag.
     ///
     /// Longer ones are left out.
-    private static let longestEntityTag = 4096
+    static let longestEntityTag = 4096
+    /// The same for an encrypted entry, which has its encrypted labels there; see ``HiddenNames``.
+    private static let longestLabels = 12 << 10
     /// The beginning of the tag that stores the hold-off, so that older versions can read the entry.
     private static let holdOffPrefix = "holdfast:hold-off/"
     /// The length up to the end of the generation.
@@ -120,7 +122,7 @@ package struct Envelope: Sendable, Hashable {
             bytes.append(number, width: 8)
         }
         let entityTag = Array((self.entityTag ?? "").utf8)
-        let isKept = entityTag.count <= Self.longestEntityTag
+        let isKept = entityTag.count <= (isEncrypted ? Self.longestLabels : Self.longestEntityTag)
         bytes.append(UInt64(isKept ? entityTag.count : 0), width: 2)
         if isKept { bytes += entityTag }
         let writer = Array(self.writer.utf8)

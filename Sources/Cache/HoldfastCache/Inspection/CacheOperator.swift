@@ -16,6 +16,7 @@ public final class CacheOperator: Sendable {
     package let tier: any CacheTier
     package let bus: (any CacheBus)?
     package let locks: LockService?
+    package let encryption: (any CacheEncryption)?
     package let clock: any LeaseClock
 
     /// Creates an operator, which shows values that are JSON and not compressed.
@@ -26,16 +27,19 @@ public final class CacheOperator: Sendable {
     ///   - tier: The tier of the services.
     ///   - bus: Their bus. Without it, they notice changes when an entry expires, and requests only if they have no bus either.
     ///   - locks: Their lock service, which shows who loads a key.
+    ///   - encryption: The keys of their encrypted caches, which it needs to find a key or a tag. It shows no encrypted value.
     ///   - clock: The clock of intervals; replace it in tests.
     public init(
         tier: any CacheTier,
         bus: (any CacheBus)? = nil,
         locks: LockService? = nil,
+        encryption: (any CacheEncryption)? = nil,
         clock: any LeaseClock = ContinuousClock()
     ) {
         self.tier = tier
         self.bus = bus
         self.locks = locks
+        self.encryption = encryption
         self.clock = clock
     }
 }

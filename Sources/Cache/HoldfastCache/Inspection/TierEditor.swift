@@ -139,17 +139,12 @@ package struct TierEditor: Sendable {
         let generation = try await self.tier.read([], in: self.namespace).marks.current
         var conditions: [TierWrite.Condition?] = drafts.map { _ in .always }
         if isOnlyIfAbsent {
-            conditions = try await self.inspector.inspect(drafts.map(\.key)).map { found in
+            conditions = try await self.inspector.inspect(keys: drafts.map(\.key)).map { found in
                 found.standing == nil || found.standing == .over ? .version(found.version) : nil
             }
         }
         let writes = try zip(drafts, conditions).compactMap { draft, condition in
-            try condition.map {
-                TierChange.Entry(
-                    key: BoxedKey(named: draft.key),
-                    write: try self.write(draft, as: format, generation: generation, if: $0)
-                )
-            }
+            try condition.map { try self.entry(of: draft, as: format, generation: generation, if: $0) }
         }
         var written: ArraySlice<UInt64?>
         do {
@@ -178,19 +173,22 @@ package struct TierEditor: Sendable {
         _ = try? await TagRetention.agree(on: longest, for: self.namespace, in: trimmer)
     }
 
-    private func write(_ draft: Draft, as format: EntryFormat, generation: UInt64, if condition: TierWrite.Condition)
-        throws -> TierWrite
+    private func entry(of draft: Draft, as format: EntryFormat, generation: UInt64, if condition: TierWrite.Condition)
+        throws -> TierChange.Entry
     {
+        let key = self.inspector.box(draft.key)
         let lifetime = Lifetime(draft.options, isNegative: false, now: 0)
         let metadata = EntryMetadata(lifetime, now: 0)
         var envelope = metadata.envelope(codec: format.codec, generation: generation)
         envelope.writer = self.writer
         envelope.tags = draft.ownTags
+        envelope = try self.inspector.names?.concealing(envelope) ?? envelope
         let packed = try ValuePacking(schema: format.schema, encryption: format.encryption).pack(draft.value[...]) {
-            envelope.context(for: draft.key, in: self.namespace, form: $0)
+            envelope.context(for: key.name, in: self.namespace, form: $0)
         }
         (envelope.form, envelope.payload) = (packed.form, packed.bytes)
-        return TierWrite(envelope, for: draft.key, in: self.namespace, of: self.tier, if: condition)
+        let write = TierWrite(envelope, for: key.name, in: self.namespace, of: self.tier, if: condition)
+        return TierChange.Entry(key: key, write: write)
     }
 
     /// Removes keys.
@@ -204,7 +202,7 @@ package struct TierEditor: Sendable {
     /// - Throws: ``CacheError``; any of the keys may have been removed then.
     @discardableResult
     package func remove(_ keys: [String]) async throws -> [UInt64] {
-        let versions = try await self.make { try await $0.remove(keys.map(BoxedKey.init(named:))) }
+        let versions = try await self.make { try await $0.remove(keys.map(self.inspector.box)) }
         try await self.tell()
         return versions
     }
@@ -239,7 +237,7 @@ package struct TierEditor: Sendable {
         // Swift compares strings by canonical equivalence, so both spellings share one result.
         var removals: [String: Removal] = [:]
         for names in keys.flatMap(UnicodeNormalization.forms).batches {
-            let found = try await self.inspector.inspect(names)
+            let found = try await self.inspector.inspect(keys: names)
             for ((name, found), version) in zip(zip(names, found), try await self.remove(names)) {
                 var removal = removals[name] ?? Removal(key: name)
                 removal.version = max(removal.version, version)
@@ -274,7 +272,7 @@ package struct TierEditor: Sendable {
     /// - Throws: ``CacheError``, also with code ``CacheError/Code/conflict``.
     package func expire(_ key: String) async throws -> Expiry {
         try await CacheLimits.pausesBetweenAttempts.untilWritten(on: self.clock) { () -> Expiry? in
-            guard let found = try await self.inspector.inspect([key]).first else { return .absent }
+            guard let found = try await self.inspector.inspect(keys: [key]).first else { return .absent }
             guard var envelope = found.valid else {
                 // Bytes of other programs are kept. In all other cases a service may be loading the key.
                 if case .unreadable = found.content { return .absent }
@@ -325,10 +323,12 @@ package struct TierEditor: Sendable {
     private final class Route: TierRoute {
         let outbox: Mutex<BusOutbox>
         let namespace: String
+        let names: HiddenNames?
         private let tier: any CacheTier
 
         init(_ cache: TierInspector, origin: UInt64) {
             (self.tier, self.namespace) = (cache.tier, cache.namespace)
+            self.names = cache.names
             var outbox = BusOutbox(origin: origin, hasFallback: cache.tier.traits.hasFallback)
             outbox.keyspace = cache.tier.keyspace
             self.outbox = Mutex(outbox)
@@ -338,7 +338,7 @@ package struct TierEditor: Sendable {
             try await call(self.tier)
         }
 
-        func publish(_ change: BusMessage.Change) { self.outbox.withLock { $0.add(change, in: self.namespace) } }
+        func enqueue(_ change: BusMessage.Change) { self.outbox.withLock { $0.add(change, in: self.namespace) } }
     }
 
     /// Changes the tier, and notifies services before it throws, because the tier may have the change.

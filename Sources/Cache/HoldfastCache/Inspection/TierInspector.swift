@@ -11,6 +11,8 @@ package struct TierInspector: Sendable {
     package let tier: any CacheTier
     /// The name of the cache.
     package let namespace: String
+    /// The names of typed keys and tags; `nil` if they are used as they are.
+    package internal(set) var names: HiddenNames?
 
     /// Creates an inspector of a cache.
     ///
@@ -26,7 +28,7 @@ package struct TierInspector: Sendable {
 
     /// The entry of a key.
     package struct Inspection: Sendable {
-        /// The key.
+        /// The name of the key in the tier.
         package let key: String
         /// The version of the entry or tombstone; 0 if there is neither.
         package let version: UInt64
@@ -97,7 +99,8 @@ package struct TierInspector: Sendable {
     /// - Returns: The entry.
     /// - Throws: ``CacheError``.
     package func find(_ key: String) async throws -> Inspection? {
-        let found = try await self.inspect(UnicodeNormalization.forms(key))
+        let names = UnicodeNormalization.forms(key).flatMap { self.box($0).hidden?.names ?? [$0] }
+        let found = try await self.inspect(names)
         return found.first(where: \.isThere) ?? found.first
     }
 

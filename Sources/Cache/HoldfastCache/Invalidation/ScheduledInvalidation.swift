@@ -256,7 +256,8 @@ extension AsyncCache {
     @discardableResult
     public func invalidate(prefix: String, after delay: Duration) throws(CacheError) -> ScheduledInvalidation
     where Key: CacheKey {
-        try self.plan(.prefix(prefix), after: delay) { try await $0.invalidate(prefix: prefix) }
+        try self.shared?.checkPrefixes()
+        return try self.plan(.prefix(prefix), after: delay) { try await $0.invalidate(prefix: prefix) }
     }
 
     /// Removes all entries of the cache after a delay.

@@ -11,10 +11,13 @@ final class BoxedKey: Hashable, Sendable {
     let hash: UInt64
     /// The name of the key in the tier; empty in a cache without one.
     let name: String
+    /// The text and all names of the key; `nil` unless the cache has ``HiddenNames``.
+    let hidden: HiddenNames.Key?
     private let key: any Hashable & Sendable
 
-    init(_ key: some Hashable & Sendable, hash: UInt64, name: String = "") {
+    init(_ key: some Hashable & Sendable, hash: UInt64, name: String = "", hidden: HiddenNames.Key? = nil) {
         self.key = key
+        self.hidden = hidden
         (self.hash, self.name) = (hash, name)
     }
 
@@ -25,7 +28,9 @@ final class BoxedKey: Hashable, Sendable {
     static func hash(of key: some Hashable) -> UInt64 { UInt64(bitPattern: Int64(key.hashValue)) }
 
     /// Creates a key that no memory has.
-    convenience init(named name: String) { self.init(name, hash: 0, name: name) }
+    convenience init(named name: String, hidden: HiddenNames.Key? = nil) {
+        self.init(name, hash: 0, name: name, hidden: hidden)
+    }
 
     /// Whether the key has a type.
     func isOf(_ type: Any.Type) -> Bool {

@@ -2,6 +2,7 @@
 
 import Holdfast
 import HoldfastCore
+import HoldfastSupport
 import HoldfastSystem
 import Synchronization
 
@@ -187,7 +188,8 @@ final class OperatorResponder: Sendable {
         guard ReportExchange.profileDurations.contains(duration),
             let whole = try? await service.profile(for: duration, including: locks)
         else { return }
-        let profile = whole.withKeys(onlyOf: Set(service.caches.filter(\.isShared).map(\.name)))
+        let withKeysInTier = service.caches.filter { $0.isShared && $0.tierClient?.names == nil }
+        let profile = whole.withKeys(onlyOf: Set(withKeysInTier.map(\.name)))
         for _ in 0..<Self.profileAttempts {
             do { return try await self.exchange.store(profile, of: self.id, for: request) } catch { self.record(error) }
             guard (try? await self.clock.sleep(for: .seconds(1))) != nil else { return }
@@ -197,7 +199,8 @@ final class OperatorResponder: Sendable {
     private func record(_ error: any Error) {
         guard !Task.isCancelled else { return }
         let cause = error as? CacheError
-        let message = "operators get no reports (answersOperators turns them off): \(cause?.message ?? "\(error)")"
+        let reason = cause?.message ?? ErrorText.forLog(error)
+        let message = "operators get no reports (answersOperators turns them off): \(reason)"
         let wrapped = CacheError(cause?.code ?? .tierRefused, message, underlying: error)
         self.failure.withLock { $0 = Failure(error: wrapped, until: self.clock.now.after(Self.errorTTL)) }
     }

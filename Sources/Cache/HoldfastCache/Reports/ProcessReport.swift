@@ -274,14 +274,14 @@ extension Cache {
         state.recent = calls.removeValue(forKey: CallKind.load.name) ?? RecentCalls()
         state.calls = calls.merging(self.source?.behind?.attempts.recent ?? [:]) { $1 }
         state.figures[.loadFailures] = self.calls.failures(of: .load)
-        guard withKeys, self.isShared, let keyName = self.keyName else { return state }
+        guard withKeys, self.isShared else { return state }
         let sample = self.access.continueHotKeys()
         state.sampled = UInt32(clamping: sample.reads)
         state.hot = sample.keys.counts.filter { $0.value > 1 && $0.value * 100 >= sample.reads }
             .sorted { $0.value > $1.value }.prefix(ProcessReport.maximumHotKeys)
-            .map { ProcessReport.HotKey(key: keyName($0.key), reads: UInt32(clamping: $0.value)) }
+            .map { ProcessReport.HotKey(key: self.box($0.key).name, reads: UInt32(clamping: $0.value)) }
         state.letters = self.deadLetters().suffix(ProcessReport.maximumLetters).reversed().map {
-            ProcessReport.Letter(key: keyName($0.change.key), error: $0.error.map(ErrorLabel.of))
+            ProcessReport.Letter(key: self.box($0.change.key).name, error: $0.error.map(ErrorLabel.of))
         }
         return state
     }

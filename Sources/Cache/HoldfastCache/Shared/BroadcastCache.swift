@@ -16,6 +16,7 @@ extension CacheService {
     /// - A silent server is treated as down after at most 15 s with Redis, and about 10 s with NATS.
     /// - The cache is emptied when the bus connects, so `warm` waits for that, at most for `startupTimeout`.
     /// - Nothing orders the `set` calls of different processes. Use `remove` where several change one key.
+    /// - With ``CacheConfiguration/encryption``, messages hide keys and tags, and a prefix empties the other processes.
     /// - The level `confirmed` and `writing` throw `invalidArgument`.
     /// - A service without a tier applies all messages on its bus. Applications that share the bus need different names
     ///   for their caches.
@@ -53,7 +54,13 @@ extension CacheService {
                 "a broadcast cache cannot order the writes of several processes; change the source, then remove the key"
             )
         }
-        let peers = BusPeers<Key>(namespace: name, bus: self.bus, keyName: { $0.name }, keyNamed: { Key(cacheKey: $0) })
+        let peers = BusPeers<Key>(
+            namespace: name,
+            bus: self.bus,
+            names: try configuration.hiddenNames(in: name),
+            keyName: { $0.name },
+            keyNamed: { Key(cacheKey: $0) }
+        )
         return try self.add(Cache(name: name, configuration: configuration, service: self, peers: peers)) { _ in }
     }
 }
@@ -68,19 +75,22 @@ final class BusPeers<Key: Hashable & Sendable>: Sendable {
 
     private let namespace: String
     private let bus: BusPort?
-    /// The name of a key in messages.
+    let names: HiddenNames?
+    /// The text of a key.
     let keyName: @Sendable (Key) -> String
-    /// The key with a name.
+    /// The key with a text.
     let keyNamed: @Sendable (String) -> Key?
 
     init(
         namespace: String,
         bus: BusPort?,
+        names: HiddenNames?,
         keyName: @escaping @Sendable (Key) -> String,
         keyNamed: @escaping @Sendable (String) -> Key?
     ) {
         self.namespace = namespace
         self.bus = bus
+        self.names = names
         self.keyName = keyName
         self.keyNamed = keyNamed
     }
@@ -98,14 +108,27 @@ final class BusPeers<Key: Hashable & Sendable>: Sendable {
     private func publish(_ change: BusMessage.Change) {
         // Memory has no limit for keys, tags and prefixes, but a message has.
         guard change.parts?.text.utf8.count ?? 0 <= CacheLimits.maximumKey else { return self.invalidated(.all) }
-        self.bus?.publish(change, in: self.namespace)
+        self.bus?.publish(self.concealing(change), in: self.namespace)
+    }
+
+    private func concealing(_ change: BusMessage.Change) -> BusMessage.Change {
+        guard let names = self.names else { return change }
+        if case .invalidated = change { return names.concealing(change, of: nil) }
+        let key = names.key(change.parts?.text ?? "")
+        return names.concealing(change.with(text: key.names[0]), of: key)
+    }
+
+    /// Returns a change with its key or tag in clear; one that this process cannot decrypt concerns everything.
+    func revealing(_ change: BusMessage.Change) -> BusMessage.Change {
+        guard HiddenNames.name(inMessage: change.parts?.text ?? "") != nil else { return change }
+        return self.names?.text(of: change).map(change.with(text:)) ?? .invalidated(.all, generation: Self.version)
     }
 }
 
 extension Cache {
     /// Applies a change by another process to a broadcast cache.
     func receive(_ change: BusMessage.Change, from peers: BusPeers<Key>) {
-        switch change {
+        switch peers.revealing(change) {
         case .changed(let name, _): if let key = peers.keyNamed(name) { self.drop(self.box(key), olderThan: .max) }
         case .expired(let name, _): if let key = peers.keyNamed(name) { self.expire(self.box(key), olderThan: .max) }
         case .invalidated(let scope, _):

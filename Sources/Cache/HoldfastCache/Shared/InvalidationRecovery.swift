@@ -8,6 +8,14 @@ import Synchronization
 ///
 /// Meanwhile this process does not use the entries of the tier that they concern. FusionCache calls this auto-recovery.
 final class InvalidationRecovery: TierRoute {
+    /// The optional parts of the cache that its changes concern.
+    struct Parts {
+        let retention: TagRetention?
+        let holdOff: HoldOff?
+        let names: HiddenNames?
+        let foreignEntries: ForeignEntries?
+    }
+
     private struct State {
         var pending = OutstandingInvalidations()
         /// Why the last attempt failed; `nil` while nothing is pending.
@@ -20,6 +28,8 @@ final class InvalidationRecovery: TierRoute {
 
     let namespace: String
     let holdOff: HoldOff?
+    let names: HiddenNames?
+    let foreignEntries: ForeignEntries?
     private let tier: GuardedTier
     private let bus: BusPort?
     private let retention: TagRetention?
@@ -30,9 +40,11 @@ final class InvalidationRecovery: TierRoute {
     private let wake = Wakeup()
     private let attemptEnded = Wakeup()
 
-    init(_ namespace: String, tier: GuardedTier, retention: TagRetention?, holdOff: HoldOff?, service: CacheService) {
-        self.holdOff = holdOff
-        self.retention = retention
+    init(_ namespace: String, tier: GuardedTier, parts: Parts, service: CacheService) {
+        self.holdOff = parts.holdOff
+        self.retention = parts.retention
+        self.names = parts.names
+        self.foreignEntries = parts.foreignEntries
         self.namespace = namespace
         self.tier = tier
         self.bus = service.bus
@@ -132,7 +144,7 @@ final class InvalidationRecovery: TierRoute {
         do {
             try await change.invalidate(scopes)
             for case .tag in scopes { self.retention?.noteInvalidation() }
-            try await change.remove(keys.map(BoxedKey.init(named:)))
+            try await change.remove(keys.map { BoxedKey(named: $0) })
             return true
         } catch {
             guard !Task.isCancelled else { return false }
@@ -157,7 +169,7 @@ final class InvalidationRecovery: TierRoute {
         try await self.tier.probe(call)
     }
 
-    func publish(_ change: BusMessage.Change) { self.bus?.publish(change, in: self.namespace) }
+    func enqueue(_ change: BusMessage.Change) { self.bus?.publish(change, in: self.namespace) }
 
     /// Waits until nothing is pending, or until a time.
     ///

@@ -102,7 +102,9 @@ extension Cache {
         let unusedTag = self.service.sourceTag + "/unused"
         for names in [tags.flatMap(UnicodeNormalization.forms), [unusedTag]] {
             try await view.read(names) { tags in
-                try await tierClient.tier.probe { try await $0.marks(of: tags, in: namespace) }
+                try await tierClient.tier.probe {
+                    try await $0.marks(of: tierClient.storedNames(of: tags), in: namespace)
+                }
             }
         }
         let forgotten = max(view.generation(of: unusedTag), view.marks.all)

@@ -115,7 +115,8 @@ struct MemoryCheck: Sendable {
         }
         var view = InvalidationView(marks: reading.marks, pending: pending)
         try await view.read(tagsToRead) { tags in
-            try await self.tierClient.tier.probe { try await $0.marks(of: tags, in: self.tierClient.namespace) }
+            let names = self.tierClient.storedNames(of: tags)
+            return try await self.tierClient.tier.probe { try await $0.marks(of: names, in: self.tierClient.namespace) }
         }
         return heads.filter { view.verdict(on: $0.envelope, for: $0.entry.key.name).valid != nil }.map(\.entry)
     }

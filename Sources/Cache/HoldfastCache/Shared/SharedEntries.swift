@@ -26,7 +26,7 @@ struct SharedEntries<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     }
 
     /// The name of a key in the tier.
-    func name(of key: Key) -> String { self.memory.keyName?(key) ?? "" }
+    func name(of key: Key) -> String { self.memory.box(key).name }
 
     func set(_ value: Value, for key: Key, options: CacheOptions?) async throws {
         let options = try self.checked(options, for: key)
@@ -66,7 +66,7 @@ struct SharedEntries<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         _ makeValue: (Value?) throws -> Value?
     ) async throws -> Value? {
         let options = try self.checked(options, for: key)
-        try await self.memory.service.awaitBus()
+        try await self.awaitStart()
         let outer = RunningLoader.reading(self.memory.dependents)
         return try await CacheLimits.pausesBetweenAttempts.untilWritten(on: self.memory.service.clock.sleeper) {
             () -> Value?? in
@@ -173,9 +173,17 @@ struct SharedEntries<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
     func beginChange() -> TierChange { TierChange(self.memory, tierClient: self.tierClient) }
 
+    /// Waits until a change reaches the other processes.
+    private func awaitStart() async throws {
+        let service = self.memory.service
+        try await service.awaitBus()
+        guard let foreignEntries = self.tierClient.foreignEntries, service.runsTasks else { return }
+        await foreignEntries.firstLook.wait(atMost: self.tierClient.tier.timeout, on: service.clock.sleeper)
+    }
+
     /// Makes a caller's change, which the service completes as a removal if it fails.
     private func withRecovery(_ change: () async throws -> Void) async throws {
-        try await self.memory.service.awaitBus()
+        try await self.awaitStart()
         do {
             try await self.memory.calls.counting(.change, call: change)
         } catch var error as CacheError where [.tierUnavailable, .tierRefused, .conflict].contains(error.code) {
@@ -228,7 +236,13 @@ struct SharedEntries<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
     }
 
+    /// Throws if the tier does not know how keys begin.
+    func checkPrefixes() throws(CacheError) {
+        if self.tierClient.names != nil { throw HiddenNames.refusal(ofPrefixIn: self.memory.name) }
+    }
+
     func invalidate(_ scope: InvalidationScope) async throws {
+        if case .prefix = scope { try self.checkPrefixes() }
         try await self.withRecovery { try await self.beginChange().invalidate([scope]) }
     }
 }

@@ -8,14 +8,25 @@ protocol TierRoute: Sendable {
     var namespace: String { get }
     /// The hold-off that follows each removal; `nil` unless the cache is known to have write-through.
     var holdOff: HoldOff? { get }
+    /// The names of keys and tags; `nil` if they are used as they are.
+    var names: HiddenNames? { get }
+    /// What looks for entries with other names after a change; `nil` unless a service hides its names.
+    var foreignEntries: ForeignEntries? { get }
     /// Calls the tier.
     func send<Answer: Sendable>(_ kind: TierCall, call: @escaping TierCall.Body<Answer>) async throws -> Answer
-    /// Notifies the other processes of a change.
-    func publish(_ change: BusMessage.Change)
+    /// Queues a change for the bus as it is; use ``publish(_:of:)``.
+    func enqueue(_ change: BusMessage.Change)
 }
 
 extension TierRoute {
     var holdOff: HoldOff? { nil }
+    var foreignEntries: ForeignEntries? { nil }
+
+    /// Notifies the other processes of a change.
+    func publish(_ change: BusMessage.Change, of key: BoxedKey? = nil) {
+        self.enqueue(self.names?.concealing(change, of: key?.hidden) ?? change)
+        self.foreignEntries?.note(change)
+    }
 }
 
 /// A change of a shared cache: a call of the tier, and then ``commit(_:of:failure:store:)``.
@@ -82,6 +93,7 @@ struct TierChange: Sendable {
     /// - Returns: The new version of each, in order; `nil` where the tier has refused the write.
     func write(_ entries: [Entry]) async throws -> [UInt64?] {
         guard let first = entries.first else { return [] }
+        try await self.removeOtherNames(of: entries.map(\.key), besides: entries.map(\.write.key))
         let (namespace, watches) = (self.route.namespace, self.cache?.tierClient?.watches)
         let writes = entries.map { entry in
             // A load that began earlier must be refused, even if the entry has ended before the load does.
@@ -113,6 +125,22 @@ struct TierChange: Sendable {
     /// - Returns: The versions of the tombstones, in order.
     @discardableResult
     func remove(_ keys: [BoxedKey]) async throws -> [UInt64] {
+        try await self.removeOtherNames(of: keys, besides: keys.map(\.name))
+        return try await self.removeNames(of: keys)
+    }
+
+    /// Removes the entries that processes with another secret have for keys, before their own names are changed.
+    private func removeOtherNames(of keys: [BoxedKey], besides own: @autoclosure () -> [String]) async throws {
+        guard self.route.names != nil else { return }
+        let others = zip(keys, own()).flatMap { key, own in
+            (key.hidden?.names ?? []).filter { $0 != own }.map { BoxedKey(named: $0, hidden: key.hidden) }
+        }
+        var change = TierChange(on: self.route, recovery: self.recovery)
+        change.onFailure = self.onFailure
+        _ = try await self.step(for: keys) { try await change.removeNames(of: others) }
+    }
+
+    private func removeNames(of keys: [BoxedKey]) async throws -> [UInt64] {
         var versions: [UInt64] = []
         for batch in keys.batches {
             do {
@@ -151,13 +179,13 @@ struct TierChange: Sendable {
     @discardableResult
     func invalidate(_ scopes: [InvalidationScope]) async throws -> UInt64 {
         let namespace = self.route.namespace
-        let forms = scopes.map(\.unicodeForms)
-        // The rare second forms take a call of their own, so that no call has more scopes than the batch.
-        let calls = [forms.map { $0[0] }, forms.flatMap { $0.dropFirst() }]
+        let calls = self.calls(for: scopes)
         var generations: [UInt64] = []
         var unconfirmed: CacheError?
         do {
-            for batch in calls where !batch.isEmpty {
+            // The tier cannot tell from a hash that a tag is too long.
+            for scope in scopes where self.route.names != nil { try CacheLimits.check(scope, in: namespace) }
+            for batch in calls.map({ $0.map(\.inTier) }) {
                 do {
                     generations += try await self.route.send(.removal) {
                         try await $0.invalidate(batch: batch, in: namespace)
@@ -173,9 +201,28 @@ struct TierChange: Sendable {
             throw error
         }
         for (form, generation) in zip(calls.joined(), generations) {
-            self.commit(.invalidated(form, generation: generation), of: nil)
+            self.commit(.invalidated(form.inMemory, generation: generation), of: nil)
         }
         return generations.last ?? 0
+    }
+
+    /// One of the Unicode forms or hidden names of a scope.
+    private struct Form {
+        let inMemory: InvalidationScope
+        let inTier: InvalidationScope
+    }
+
+    /// Returns the forms of scopes; the rare further ones take calls of their own, so that no call exceeds the batch.
+    private func calls(for scopes: [InvalidationScope]) -> [[Form]] {
+        var calls: [[Form]] = []
+        for scope in scopes {
+            let hidden = self.route.names?.scopes(for: scope).map { Form(inMemory: scope, inTier: $0) }
+            for (index, form) in (hidden ?? scope.unicodeForms.map { Form(inMemory: $0, inTier: $0) }).enumerated() {
+                if index == calls.count { calls.append([]) }
+                calls[index].append(form)
+            }
+        }
+        return calls
     }
 
     /// Runs a step of the change of keys, and commits the change as failed after an error other than a refused argument.
@@ -211,7 +258,11 @@ struct TierChange: Sendable {
         let isShared = change.isWithinLimits
         // First, so that no read of the tier brings back what the next steps remove.
         if let failure {
-            if isShared, self.onFailure == .remove { self.recovery?.add(change, after: failure) }
+            if isShared, self.onFailure == .remove {
+                for one in key?.hidden?.names.map(change.with(text:)) ?? [change] {
+                    self.recovery?.add(one, after: failure)
+                }
+            }
         } else {
             self.recovery?.acknowledge(change, upTo: self.pending)
         }
@@ -222,6 +273,6 @@ struct TierChange: Sendable {
         }
         store()
         self.cache?.follow(change, of: key, since: self.start)
-        if isShared, self.isAnnounced { self.route.publish(change) }
+        if isShared, self.isAnnounced { self.route.publish(change, of: key) }
     }
 }

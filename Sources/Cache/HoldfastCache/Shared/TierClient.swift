@@ -16,6 +16,9 @@ final class TierClient: Sendable {
     let recovery: InvalidationRecovery
     private let codec: BoxedCodec
     let packing: ValuePacking
+    /// The names of keys and tags outside of the process; `nil` unless the cache encrypts.
+    let names: HiddenNames?
+    let foreignEntries: ForeignEntries?
     /// The maximum size of a value in the tier, in bytes.
     let maximumValue: Int
     /// The name of this process in the entries that it writes.
@@ -29,7 +32,7 @@ final class TierClient: Sendable {
     /// The hold-off that follows each removal; `nil` without write-through.
     let holdOff: HoldOff?
     let clock: CacheClock
-    /// The key with a name.
+    /// The key with a text.
     let keyNamed: @Sendable (String) -> BoxedKey?
     /// The group in statistics of the key with a name; see ``CacheConfiguration/group``.
     let group: @Sendable (String) -> String?
@@ -53,7 +56,10 @@ final class TierClient: Sendable {
         codec: some CacheCodec<Value>,
         tier: GuardedTier,
         service: CacheService
-    ) {
+    ) throws(CacheError) {
+        let names = try configuration.hiddenNames(in: name)
+        self.names = names
+        self.foreignEntries = names.map { _ in ForeignEntries() }
         (self.namespace, self.tier, self.bus, self.writer) = (name, tier, service.bus, service.name)
         self.retention = TagRetention(of: name, configuration: configuration, in: service)
         self.clock = service.clock
@@ -65,20 +71,20 @@ final class TierClient: Sendable {
         } else {
             self.holdOff = nil
         }
-        self.recovery = InvalidationRecovery(
-            name,
-            tier: tier,
+        let parts = InvalidationRecovery.Parts(
             retention: self.retention,
             holdOff: self.holdOff,
-            service: service
+            names: names,
+            foreignEntries: self.foreignEntries
         )
+        self.recovery = InvalidationRecovery(name, tier: tier, parts: parts, service: service)
         self.codec = BoxedCodec(codec, validation: configuration.validation)
         self.packing = ValuePacking(configuration)
         self.feeds = FeedBacklogs(clock: service.clock)
         (self.maximumValue, self.loadLease) = (configuration.maximumSharedValue, configuration.loadLease)
-        self.keyNamed = { name in Key(cacheKey: name).map { BoxedKey($0, hash: Cache<Key, Value>.hash($0), name: name) }
-        }
-        self.group = { [group = configuration.group] name in group.flatMap { Key(cacheKey: name).map($0) } }
+        self.keyNamed = { text in Key(cacheKey: text).map { BoxedKey($0, hash: Cache<Key, Value>.hash($0)) } }
+        let group = names == nil ? configuration.group : nil
+        self.group = { name in group.flatMap { Key(cacheKey: name).map($0) } }
         self.meter = LayerMeter(cache: name, clock: service.clock, observer: service.observer)
     }
 
@@ -243,7 +249,8 @@ final class TierClient: Sendable {
             )
             do throws(EntryRejection) {
                 let verdict = verdicts[index].asOf(context.oldestUsableGeneration)
-                guard let decoded = try self.decode(verdict, for: name), let envelope = verdict.valid,
+                guard let decoded = try self.decode(verdict, for: name), let stored = verdict.valid,
+                    let envelope = try self.revealing(stored, for: name, unless: context.pending),
                     !context.backlogs.hides(envelope, age: entry.age)
                 else { return .nothing(keyState) }
                 return .found(
@@ -263,6 +270,18 @@ final class TierClient: Sendable {
             }
         }
     }
+
+    /// Returns an entry with its tags in clear; `nil` if the invalidation of a hidden one has not reached the tier.
+    private func revealing(_ stored: Envelope, for name: String, unless pending: OutstandingInvalidations)
+        throws(EntryRejection) -> Envelope?
+    {
+        guard let names = self.names else { return stored }
+        let envelope = try names.revealing(stored)
+        return pending.unreached.contains { $0.scope(covering: name, tags: envelope.tags) != nil } ? nil : envelope
+    }
+
+    /// Returns the names in the tier of tags.
+    func storedNames(of tags: [String]) -> [String] { tags.map { self.names?.names(ofTag: $0)[0] ?? $0 } }
 
     /// The content of a valid entry; `nil` if there is none.
     func content(_ verdict: EntryVerdict, for name: String) throws(EntryRejection) -> BoxedContent? {
@@ -329,7 +348,10 @@ final class TierClient: Sendable {
         envelope.isNotFound = encoded == nil
         guard envelope.payload.count <= self.maximumValue else { return nil }
         // Every process must understand a removal.
-        if !envelope.isTombstone {
+        if envelope.isTombstone {
+            if self.names != nil { envelope.dropLabels() }
+        } else {
+            envelope = try self.names?.concealing(envelope) ?? envelope
             let packed = try self.packing.pack(envelope.payload) {
                 envelope.context(for: name, in: self.namespace, form: $0)
             }
@@ -368,7 +390,7 @@ final class TierClient: Sendable {
             view = InvalidationView(marks: TierMarks(current: try await self.read([]).marks.current))
         }
         try await view.read(own) { tags in
-            try await self.ask(.read) { try await $0.marks(of: tags, in: self.namespace) }
+            try await self.ask(.read) { try await $0.marks(of: self.storedNames(of: tags), in: self.namespace) }
         }
         return view.invalidation(of: "", tags: own, since: found.generation) != nil
     }
@@ -394,5 +416,5 @@ extension TierClient: TierRoute {
         try await self.ask(kind, call: call)
     }
 
-    func publish(_ change: BusMessage.Change) { self.bus?.publish(change, in: self.namespace) }
+    func enqueue(_ change: BusMessage.Change) { self.bus?.publish(change, in: self.namespace) }
 }

@@ -179,19 +179,35 @@ extension Cache {
     }
 
     private func receive(_ change: BusMessage.Change, tierClient: TierClient) {
+        guard let names = tierClient.names else {
+            return self.receive(change, ofKey: change.parts?.text, tierClient: tierClient)
+        }
+        switch names.meaning(of: change) {
+        case .own(let change, let key):
+            tierClient.foreignEntries?.note(change)
+            self.receive(change, ofKey: key, tierClient: tierClient)
+        case .repeated: break
+        case .foreign: tierClient.foreignEntries?.follow(change, in: self)
+        }
+    }
+
+    /// Applies a change; without the text of its key, any entry in memory may be the one that has changed.
+    private func receive(_ change: BusMessage.Change, ofKey text: String?, tierClient: TierClient) {
         tierClient.remoteChanges.note(change)
         switch change {
-        case .changed(let text, let version):
+        case .changed(let name, let version):
             // In this order, an operation that is about to store an older value learns of the change, or has its value
             // removed.
-            tierClient.watches.notify(text, version: version)
+            tierClient.watches.notify(name, version: version)
+            guard let text else { return self.requireRevalidation() }
             if let key = tierClient.keyNamed(text) { self.drop(key, olderThan: version) }
-        case .expired(let text, let version):
-            tierClient.watches.notify(text, version: version)
+        case .expired(let name, let version):
+            tierClient.watches.notify(name, version: version)
+            guard let text else { return self.requireRevalidation() }
             if let key = tierClient.keyNamed(text) { self.expire(key, olderThan: version) }
-        case .refreshed(let text, let version):
-            if let key = tierClient.keyNamed(text) { self.setOutdated(key, by: version) }
-            tierClient.watches.notify(text, version: version, isChange: false)
+        case .refreshed(let name, let version):
+            if let key = text.flatMap(tierClient.keyNamed) { self.setOutdated(key, by: version) }
+            tierClient.watches.notify(name, version: version, isChange: false)
         case .invalidated(let scope, let generation):
             self.invalidate(scope, generation: generation, from: .message)
         case .unknown: break

@@ -18,6 +18,15 @@ extension SharedEntries where Key: CacheKey {
     /// The cache in the tier that has the keys of the last run, and the usage of keys.
     var savedKeysName: String { self.memory.name + "#keys" }
 
+    /// Returns a record with keys as the tier gets it.
+    func sealed(_ record: [UInt8]) throws -> [UInt8] { try self.tierClient.names?.seal(record, as: .warming) ?? record }
+
+    /// Returns the record in an entry; `nil` if there is none that this process can read.
+    func record(in entry: TierEntry?) -> [UInt8]? {
+        guard let names = self.tierClient.names else { return entry?.payload }
+        return entry?.payload.flatMap { names.open($0, as: .warming) }
+    }
+
     fileprivate func saveKeys(limit: Int) async throws -> Int {
         var names: [String] = []
         var size = 0
@@ -28,7 +37,7 @@ extension SharedEntries where Key: CacheKey {
             guard size <= CacheLimits.defaultMaximumValue else { break }
             names.append(name)
         }
-        let payload = try JSONCacheCodec<[String]>().encode(names)
+        let payload = try self.sealed(JSONCacheCodec<[String]>().encode(names))
         let write = TierWrite(key: "last-run", payload: payload, timeToLive: CacheLimits.longestLife)
         let name = self.savedKeysName
         _ = try await self.tierClient.tier.ask(.write) { try await $0.write([write.expendable], in: name) }
@@ -39,7 +48,8 @@ extension SharedEntries where Key: CacheKey {
         let name = self.savedKeysName
         let entry = try await self.tierClient.tier.ask(.read) { try await $0.read(["last-run"], in: name) }.entries
             .first
-        guard let payload = entry?.payload, let names = try? JSONCacheCodec<[String]>().decode(payload[...]) else {
+        guard let payload = self.record(in: entry), let names = try? JSONCacheCodec<[String]>().decode(payload[...])
+        else {
             return []
         }
         return names.compactMap { Key(cacheKey: $0) }

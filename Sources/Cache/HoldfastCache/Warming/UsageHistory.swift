@@ -7,7 +7,7 @@ extension AsyncCache where Key: CacheKey {
     /// cancelled.
     ///
     /// ``WarmingSource/mostUsed(_:)`` and ``LoadingCache/warmByTimeOfDay(limit:keysPerSecond:onProgress:)``
-    /// use the counts. The tier keeps the 1,000 most used keys of each quarter of an hour for three days, unencrypted like all keys.
+    /// use the counts. The tier keeps the 1,000 most used keys of each quarter of an hour for three days, encrypted if the cache is.
     /// Counts that it does not accept are dropped, and counted in ``CacheStatistics/tierFailures``.
     ///
     /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument`` if the cache is local, or its usage is being
@@ -96,7 +96,8 @@ extension SharedEntries where Key: CacheKey {
         while let start = await self.sleep(untilMultipleOf: KeyUsage.period, less: Self.lead) {
             let earlier = (1...KeyUsage.days).map { KeyUsage.period(at: start) - $0 * KeyUsage.periodsPerDay }
             do {
-                let names = KeyUsage.recurring(in: try await self.records(of: earlier).map { KeyUsage($0.payload) })
+                let usages = try await self.records(of: earlier).map { KeyUsage(self.record(in: $0)) }
+                let names = KeyUsage.recurring(in: usages)
                 let keys = names.compactMap(Key.init(cacheKey:)).prefix(limit)
                 // The failures of the source are counted as those of its loads.
                 _ = try? await WarmOperation(for: self.memory, keysPerSecond: keysPerSecond, loader: loader)
@@ -112,7 +113,7 @@ extension SharedEntries where Key: CacheKey {
         let now = KeyUsage.period(at: self.memory.service.clock.unixTime)
         var sum = KeyUsage()
         for periods in Array((now - KeyUsage.periodsPerDay)...now).chunked(by: Self.recordsPerCall) {
-            for record in try await self.records(of: periods) { sum.add(KeyUsage(record.payload)) }
+            for record in try await self.records(of: periods) { sum.add(KeyUsage(self.record(in: record))) }
         }
         return Array(sum.ranking.compactMap(Key.init(cacheKey:)).prefix(max(0, limit)))
     }
@@ -143,11 +144,11 @@ extension SharedEntries where Key: CacheKey {
         let (namespace, pauses) = (self.savedKeysName, RetrySchedule(base: .milliseconds(100), cap: .seconds(10)))
         _ = try await pauses.untilWritten(on: self.memory.service.clock.sleeper) { () -> UInt64? in
             let record = try await self.records(of: [period]).first ?? .absent
-            var sum = KeyUsage(record.payload)
+            var sum = KeyUsage(self.record(in: record))
             sum.add(usage)
             let write = TierWrite(
                 key: Self.recordName(period),
-                payload: try sum.encoded(),
+                payload: try self.sealed(sum.encoded()),
                 timeToLive: KeyUsage.period * (KeyUsage.days * KeyUsage.periodsPerDay + 1),
                 condition: .version(record.version)
             )

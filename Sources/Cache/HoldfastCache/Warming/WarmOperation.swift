@@ -93,6 +93,12 @@ struct WarmOperation<Key: CacheKey, Value: Sendable> {
     private mutating func run(prefix: String, in tierClient: TierClient, onProgress: (WarmingProgress) -> Void)
         async throws
     {
+        guard tierClient.names == nil else {
+            throw CacheError(
+                .invalidArgument,
+                "cache '\(tierClient.namespace)' is encrypted, so its tier cannot list its keys; warm it by .lastRun or .mostUsed"
+            )
+        }
         var cursor: String?
         repeat {
             let page = try await tierClient.tier.ask(.read) { [cursor] in

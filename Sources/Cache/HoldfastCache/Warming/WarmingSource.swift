@@ -42,6 +42,8 @@ public struct WarmingSource<Key: CacheKey>: Sendable {
     }
 
     /// The keys of the entries in the tier whose text starts with a prefix; all entries for an empty one.
+    ///
+    /// A cache that encrypts refuses it, because its tier has only hashes of keys.
     public static func prefix(_ prefix: String) -> Self { Self(kind: .prefix(prefix)) }
 
     /// The keys that ``AsyncCache/saveKeys(limit:)`` saved last, in any process.

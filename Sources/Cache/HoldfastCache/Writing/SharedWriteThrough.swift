@@ -35,8 +35,7 @@ final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Senda
 
     private let cache: SharedEntries<Key, Value>
     private let key: Key
-    /// The name of the key in the tier.
-    private let name: String
+    private let boxedKey: BoxedKey
     private let options: CacheOptions
     private let change: TierChange
     private let watch: KeyWatch
@@ -46,14 +45,15 @@ final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Senda
     init(_ key: Key, in cache: SharedEntries<Key, Value>, options: CacheOptions) {
         self.cache = cache
         self.key = key
-        self.name = cache.name(of: key)
+        self.boxedKey = cache.memory.box(key)
         self.options = options
         self.change = cache.beginChange()
-        self.watch = cache.tierClient.watches.begin(self.name)
+        self.watch = cache.tierClient.watches.begin(self.boxedKey.name)
     }
 
     private var tierClient: TierClient { self.cache.tierClient }
-    private var boxedKey: BoxedKey { self.cache.memory.box(self.key) }
+    /// The name of the key in the tier.
+    private var name: String { self.boxedKey.name }
 
     /// Takes the steps before the writer is called.
     ///

@@ -41,6 +41,9 @@ package struct CacheEntryView: Sendable {
     /// The envelope, even if the entry is not valid.
     package var envelope: Envelope? { self.inspection.envelope }
 
+    /// The entity tag; `nil` also if it is encrypted.
+    var entityTag: String? { HiddenNames.secretID(of: self.inspection.key) == nil ? self.envelope?.entityTag : nil }
+
     /// The name of the codec that encoded the value.
     package var codec: String? {
         self.envelope.map { ValueCodec.name(of: $0.codec) }
@@ -116,7 +119,7 @@ package struct CacheEntryView: Sendable {
             ),
             "decoded_size": envelope.map { .integer(Int64($0.form?.decodedSize ?? $0.payload.count)) } ?? .null,
             "encryption_key": .optional(envelope?.form?.keyID.map(SealedValue.text)),
-            "entity_tag": .optional(envelope?.entityTag),
+            "entity_tag": .optional(self.entityTag),
             "writer": .optional(envelope.flatMap { $0.writer.isEmpty ? nil : $0.writer }),
             "schema_version": envelope.map { .integer(Int64($0.schema)) } ?? .null,
         ]

@@ -34,7 +34,12 @@ package struct CacheTarget: ParsableArguments {
             mayCreate: writing
         )
         let inspector = try TierInspector(parts.tier, namespace: self.namespace)
-        return (inspector, TierEditor(inspector, bus: try BusOptions.open(self.bus.url) ?? parts.bus), parts)
+        return (inspector, try self.editor(of: inspector, in: parts), parts)
+    }
+
+    /// Returns the editor that names keys and tags as an inspector does.
+    func editor(of inspector: TierInspector, in parts: CacheParts) throws -> TierEditor {
+        TierEditor(inspector, bus: try BusOptions.open(self.bus.url) ?? parts.bus)
     }
 
     /// Opens a cache for a removal, and refuses a name that neither the tier nor a process knows.

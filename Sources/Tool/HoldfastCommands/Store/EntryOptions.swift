@@ -38,6 +38,12 @@ struct EntryOptions: ParsableArguments {
         return codec
     }
 
+    /// Returns the inspector that gives new entries the names that services give them.
+    func namingNewEntries(in inspector: TierInspector) async throws -> TierInspector {
+        guard !self.unencrypted else { return inspector }
+        return try await inspector.naming(with: self.keys.namingKeys(), isExpected: true, key: nil)
+    }
+
     /// Chooses the format of new entries, after a look at those that they replace and at a few others.
     ///
     /// A setting that differs from the entries is refused, unless an option names it; then a message says so.
@@ -48,7 +54,7 @@ struct EntryOptions: ParsableArguments {
     /// - Returns: The format.
     /// - Throws: ``CommandFailure`` if the services would probably not use the entries, or `CacheError`.
     func format(for keys: [String], in inspector: TierInspector) async throws -> EntryFormat {
-        let own = try await inspector.inspect(keys).filter { $0.envelope != nil }
+        let own = try await inspector.inspect(keys: keys).filter { $0.envelope != nil }
         let deadline = ContinuousClock.now + (own.isEmpty ? Self.searchTime : .zero)
         let others = try? await inspector.sample(until: deadline)
         let all = own + (others ?? [])
@@ -60,7 +66,8 @@ struct EntryOptions: ParsableArguments {
         format.codec = try self.writtenCodec().rawValue
         format.schema = self.schemaVersion ?? 0
         // The variable serves all caches, also those without keys.
-        if !self.unencrypted, self.keys.keyFile != nil || entries.isEmpty || entries.contains(where: \.needsKeys) {
+        let hasKeys = self.keys.keyFile != nil || inspector.names != nil
+        if !self.unencrypted, hasKeys || entries.isEmpty || entries.contains(where: \.needsKeys) {
             format.encryption = try self.keys.encryption()
         }
         for difference in try self.check(format, against: entries) {

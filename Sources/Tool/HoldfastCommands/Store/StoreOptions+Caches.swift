@@ -71,6 +71,13 @@ extension StoreOptions {
             timeout: CacheParts.operatorTimeout,
             mayCreate: locks != nil && url.keepsLocks
         )
-        return TierOperator(tier: parts.tier, bus: try BusOptions.open(bus) ?? parts.bus, locks: locks, formats: .all)
+        return TierOperator(
+            tier: parts.tier,
+            bus: try BusOptions.open(bus) ?? parts.bus,
+            locks: locks,
+            formats: .all,
+            // Without keys, the operator refuses what needs them.
+            encryption: try? KeyOptions.encryption(in: nil)
+        )
     }
 }

@@ -18,13 +18,13 @@ import Foundation
 import HoldfastEncryption
 #endif
 
-/// The keys with which commands read encrypted values.
+/// The keys with which commands find and read the entries of encrypted caches.
 package struct KeyOptions: ParsableArguments {
     /// The file with the keys.
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "A file with the keys of encrypted values (default: $HOLDFAST_CACHE_KEYS).",
+            "A file with the keys of encrypted caches (default: $HOLDFAST_CACHE_KEYS).",
             valueName: "file"
         ),
         completion: .file()
@@ -48,8 +48,21 @@ package struct KeyOptions: ParsableArguments {
     }
 
     /// The keys; `nil` if none are named.
-    func encryption() throws -> (any CacheEncryption)? {
-        let path = self.keyFile ?? Environment.process["HOLDFAST_CACHE_KEYS"].flatMap { $0.isEmpty ? nil : $0 }
+    func encryption() throws -> (any CacheEncryption)? { try Self.encryption(in: self.keyFile) }
+
+    /// The keys for finding entries; a variable that names a file without keys does not stop the work on other caches.
+    func namingKeys() throws -> (any CacheEncryption)? {
+        self.keyFile == nil ? try? self.encryption() : try self.encryption()
+    }
+
+    /// Returns the inspector that gives a typed key the name that services give it.
+    func naming(_ key: String?, in inspector: TierInspector) async throws -> TierInspector {
+        try await inspector.naming(with: self.namingKeys(), isExpected: self.keyFile != nil, key: key)
+    }
+
+    /// The keys in a file, or else in that of the environment; `nil` if there is neither.
+    static func encryption(in file: String?) throws -> (any CacheEncryption)? {
+        let path = file ?? Environment.process["HOLDFAST_CACHE_KEYS"].flatMap { $0.isEmpty ? nil : $0 }
         guard let path else { return nil }
         #if Encryption
         do {

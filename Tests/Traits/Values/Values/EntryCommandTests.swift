@@ -42,9 +42,9 @@ extension CacheStage {
         return (file, try KeyRing(contentsOf: file))
     }
 
-    fileprivate func entry(_ key: String) async throws -> Envelope? {
-        try await TierInspector(RedisCacheTier(RedisCacheConnection(url: self.url)), namespace: self.cache).find(key)?
-            .valid
+    fileprivate func entry(_ key: String, with keys: KeyRing? = nil) async throws -> Envelope? {
+        try await TierInspector(RedisCacheTier(RedisCacheConnection(url: self.url)), namespace: self.cache)
+            .naming(with: keys, isExpected: true, key: key).find(key)?.valid
     }
 }
 
@@ -72,7 +72,8 @@ struct EntryCommandTests {
             for key in ["a", "b"] {
                 let found = try await cache.value(for: key) { () async throws -> Order in Order(name: "loaded") }
                 #expect(found == Order())
-                #expect(try await stage.entry(key)?.payload.firstRange(of: "secret".utf8) == nil)
+                let entry = try #require(try await stage.entry(key, with: keys.ring))
+                #expect(entry.payload.firstRange(of: "secret".utf8) == nil)
             }
         }
     }
@@ -92,7 +93,7 @@ struct EntryCommandTests {
         }
         let codec: any CacheCodec<Order> = setting == "codec" ? PickleCacheCodec<Order>() : JSONCacheCodec<Order>()
         try await stage.service(codec, configure: configure) { try await $0.set(Order(), for: "a") }
-        let before = try await stage.entry("a")
+        let before = try #require(try await stage.entry("a", with: keys.ring))
         let advice = ["schema": "--schema-version 2", "codec": "--codec pickle"][setting] ?? "--key-file"
         for words in [["set", stage.cache, "a", "1"], ["set", stage.cache, "b", "1"], ["warm", stage.cache, "@"]] {
             let result = try await stage.run(words, input: #"{"key":"b","value":1}"#)
@@ -102,8 +103,8 @@ struct EntryCommandTests {
             let other = try await stage.run("set", stage.cache, "b", "1", "--key-file", stage.keys().file)
             #expect(other.status == 78 && other.errors.contains("do not open"), "\(other.errors)")
         }
-        #expect(try await stage.entry("a") == before)
-        #expect(try await stage.entry("b") == nil)
+        #expect(try await stage.entry("a", with: keys.ring) == before)
+        #expect(try await stage.entry("b", with: keys.ring) == nil)
         // Invalid entries still show the settings of the services.
         #expect(try await stage.run("invalidate", stage.cache, "--all", "--yes").status == 0)
         #expect(try await stage.run("set", stage.cache, "b", "1").status == 78)
@@ -173,8 +174,11 @@ struct EntryCommandTests {
             (["--schema-version", "3"], "another schema version (2)"), (["--codec", "yaml"], "another codec (json)"),
             (["--unencrypted", "--format", "json"], #""rejection":{"reason":"unknownKey""#),
         ]
+        // Without the keys of the services, an entry is known only by the name that `ls` shows.
+        let listed = try await stage.run("ls", stage.cache).output.split(whereSeparator: \.isWhitespace)
+        let name = String(try #require(listed.first { $0.hasPrefix("hidden-") }))
         for (options, expected) in cases {
-            let said = try await stage.run(["explain", stage.cache, "a"] + options).output
+            let said = try await stage.run(["explain", stage.cache, name] + options).output
             #expect(said.contains(expected), "\(options): \(said)")
         }
         let clear: Configure = { $0.schemaVersion = 2 }
@@ -182,6 +186,49 @@ struct EntryCommandTests {
         #expect(
             try await stage.run("explain", stage.cache, "b").output.contains("reject the entry: it is not encrypted")
         )
+    }
+
+    @Test("with the key file an operator reaches keys and tags, and without it nothing is done")
+    func hiddenNames() async throws {
+        let stage = try await CacheStage()
+        let keys = try await stage.keys()
+        let configure: Configure = { $0.encryption = keys.ring }
+        let names = ["canary-1", "canary-2", "canary-3", "canary-4", "canary-5"]
+        try await stage.service(configure: configure) { cache in
+            for key in names {
+                try await cache.set(Order(), for: key, options: CacheOptions().with { $0.tags = ["tag-" + key] })
+            }
+        }
+        let changes = [
+            ["rm", stage.cache, names[0]], ["invalidate", stage.cache, "--key", names[1]],
+            ["invalidate", stage.cache, "--tag", "tag-" + names[2]],
+            ["invalidate", stage.cache, "--key", names[3], "--expire"],
+        ]
+        let reads = [["get", stage.cache, names[4]], ["explain", stage.cache, names[4]]]
+        let otherFile = try await stage.keys().file
+        for words in changes + reads {
+            for options in [[], ["--key-file", otherFile]] {
+                let refused = try await stage.run(words + options)
+                #expect(refused.status == 78 && refused.errors.contains("key file"), "\(words): \(refused.errors)")
+            }
+        }
+        let prefix = try await stage.run("invalidate", stage.cache, "--prefix", "canary", "--key-file", keys.file)
+        #expect(prefix.status == 78 && prefix.errors.contains("use a tag"), "\(prefix.errors)")
+        for words in changes + reads + [["set", stage.cache, "canary-6", Order.json, "--tag", "tag-canary"]] {
+            let done = try await stage.run(words, variables: ["HOLDFAST_CACHE_KEYS": keys.file])
+            #expect(done.status == 0 && !done.output.contains("nothing"), "\(words): \(done.errors)")
+        }
+        #expect(try await !stage.run("ls", stage.cache).output.contains("canary"))
+        let left = try await stage.service(configure: configure) { cache in
+            try await cache.invalidate(tag: "tag-canary")
+            var left: [String] = []
+            for key in names + ["canary-6"] where try await cache.get(key) != nil { left.append(key) }
+            return left
+        }
+        #expect(left == [names[4]])
+        let listed = try await stage.run("ls", stage.cache).output.split(separator: "\n")
+        let name = String(try #require(listed.first { $0.contains("fresh") }).prefix { $0 != " " })
+        #expect(try await stage.run("rm", stage.cache, name).output.contains("removed 1 key"))
     }
 
     @Test("a value that a codec would change is not stored")

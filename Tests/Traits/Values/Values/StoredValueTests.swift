@@ -42,13 +42,15 @@ struct StoredValueTests {
                         configuration.compression = compression
                         configuration.encryption = encryption
                     }
-                    let found = try #require(try await TierInspector(tier, namespace: name).find("k"))
+                    let inspector = try await TierInspector(tier, namespace: name)
+                        .naming(with: encryption, isExpected: true, key: "k")
+                    let found = try #require(try await inspector.find("k"))
                     let envelope = try #require(found.valid)
                     #expect((envelope.form?.compression ?? 0) == compression?.id ?? 0)
                     #expect(envelope.form?.keyID == encryption?.primaryID)
                     let bytes = try StoredValueReader(namespace: name, encryption: encryption).bytes(
                         of: envelope,
-                        for: "k"
+                        for: found.key
                     )
                     if ["json", "messagepack", "pickle"].contains(codec) {
                         let json = try #require(StoredValueReader.json(of: bytes, codec: envelope.codec))

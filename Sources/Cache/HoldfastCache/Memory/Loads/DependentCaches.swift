@@ -46,14 +46,19 @@ package final class DependentCaches: Sendable {
     }
 
     /// Invalidates a tag in all dependent caches, after it was invalidated in the source.
-    func invalidate(tag: String, from origin: Origin) {
+    ///
+    /// A tag that the source hides does not leave the process through a cache that does not.
+    func invalidate(tag: String, isHidden: Bool = false, from origin: Origin) {
         // A loader that registers after this check reads the source after its invalidation.
         if self.direct.withLock({ $0.isEmpty }) { return }
         _ = Self.lock.withLock { _ in
             let (found, isCycle) = self.all()
             // In a cycle, processes would answer each other's messages without an end.
             let mayReachTier = origin == .thisProcess || origin == .message && !isCycle
-            for cache in found { cache.invalidate(inherited: tag, from: origin, mayReachTier: mayReachTier) }
+            for cache in found {
+                let isSecret = isHidden && !cache.hidesNames
+                cache.invalidate(inherited: tag, isSecret: isSecret, from: origin, mayReachTier: mayReachTier)
+            }
             return found
         }
     }
@@ -86,10 +91,12 @@ protocol DependentCache: AnyObject, Sendable {
     var clock: CacheClock { get }
     var generations: Generations { get }
     var isShared: Bool { get }
+    /// Whether other processes get only ``HiddenNames`` of its keys and tags.
+    var hidesNames: Bool { get }
     /// The caches that depend on this one.
     var dependents: DependentCaches { get }
-    /// Invalidates a tag of a source in this cache alone.
-    func invalidate(inherited tag: String, from origin: DependentCaches.Origin, mayReachTier: Bool)
+    /// Invalidates a tag of a source in this cache alone; a secret one is not sent to the tier or the bus.
+    func invalidate(inherited tag: String, isSecret: Bool, from origin: DependentCaches.Origin, mayReachTier: Bool)
     /// The tags of the entries that this process has made of other caches for the tier; `nil` if some are forgotten.
     var inheritedTagsInTier: Set<String>? { get }
 }

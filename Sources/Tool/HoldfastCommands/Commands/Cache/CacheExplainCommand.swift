@@ -42,7 +42,10 @@ package struct CacheExplainCommand: AsyncParsableCommand {
     /// Prints the explanation.
     package func run() async throws {
         let cache = try self.target.open()
-        guard let found = try await cache.inspector.find(self.key) else { return }
+        let inspector =
+            self.settings.unencrypted
+            ? cache.inspector : try await self.settings.keys.naming(self.key, in: cache.inspector)
+        guard let found = try await inspector.find(self.key) else { return }
         let remainder = try await cache.inspector.remainder(of: found.key)
         let lock = try await self.lock(of: found.key, in: cache.inspector)
         let rejection = try await self.rejection(of: found, in: cache.inspector)
@@ -62,9 +65,7 @@ package struct CacheExplainCommand: AsyncParsableCommand {
         -> EntryExplanation.Rejection?
     {
         guard found.valid != nil else { return nil }
-        let keys = self.settings.keys
-        // The entry is explained even if the file of $HOLDFAST_CACHE_KEYS cannot be read.
-        let encryption = keys.keyFile == nil ? try? keys.encryption() : try keys.encryption()
+        let encryption = try self.settings.keys.namingKeys()
         let reader = StoredValueReader(namespace: inspector.namespace, encryption: encryption)
         let deadline = ContinuousClock.now + EntryOptions.searchTime
         return await self.settings.expected.rejection(of: found, in: inspector, reader: reader, until: deadline)

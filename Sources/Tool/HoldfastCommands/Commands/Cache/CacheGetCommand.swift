@@ -28,6 +28,7 @@ package struct CacheGetCommand: AsyncParsableCommand {
             Exit codes:
               1   there is no value that a service can use
               65  the value is not JSON without --raw, or cannot be decrypted
+              78  the cache is encrypted, and --key-file is missing or has other keys
             """
     )
 
@@ -49,7 +50,8 @@ package struct CacheGetCommand: AsyncParsableCommand {
     /// Prints the value.
     package func run() async throws {
         let cache = try self.target.open()
-        guard let found = try await cache.inspector.find(self.key) else { return }
+        let inspector = try await self.keys.naming(self.key, in: cache.inspector)
+        guard let found = try await inspector.find(self.key) else { return }
         let reader = try await self.keys.reader(of: self.target.namespace, in: cache.parts.tier)
         let view = CacheEntryView(found, formats: .all, reader: reader)
         if self.output.format != .table {

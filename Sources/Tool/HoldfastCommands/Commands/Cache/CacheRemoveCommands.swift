@@ -22,11 +22,14 @@ package struct CacheRemoveCommand: AsyncParsableCommand {
             if there were none, or with 78 if the cache is unknown. \
             Keys are not patterns: use `holdfast cache invalidate --prefix` for all keys with the \
             same beginning.
+
+            An encrypted cache needs --key-file, except for the hidden names that `holdfast cache ls` shows.
             """
     )
 
     @OptionGroup var target: CacheTarget
     @Argument(help: "The keys.") var keys: [String]
+    @OptionGroup var keyOptions: KeyOptions
     @OptionGroup var audit: AuditOptions
     @OptionGroup var output: FormatOptions
 
@@ -35,11 +38,14 @@ package struct CacheRemoveCommand: AsyncParsableCommand {
 
     /// Removes the keys.
     package func run() async throws {
-        let cache = try await self.target.openExisting(key: self.keys.first)
+        let cache = try await self.target.openExisting(key: self.keyOptions.namingKeys() == nil ? self.keys.first : nil)
+        let typed = self.keys.first { HiddenNames.secretID(of: $0) == nil } ?? self.keys.first
+        let inspector = try await self.keyOptions.naming(typed, in: cache.inspector)
+        let editor = try self.target.editor(of: inspector, in: cache.parts)
         var seen = Set<String>()
         let keys = self.keys.filter { seen.insert($0).inserted }
         let change = AuditedChange(.cacheRemove, of: self.target.namespace, details: keys.map { ["key": $0] })
-        let removals = try await self.audit.recording(change) { try await cache.editor.remove(typed: keys) }
+        let removals = try await self.audit.recording(change) { try await editor.remove(typed: keys) }
         switch self.output.format {
         case .table: try Output.line(Removal.summary(removals))
         case .json, .jsonl: try self.output.writeJSON(removals.map(\.json))
@@ -82,6 +88,8 @@ package struct CacheInvalidateCommand: AsyncParsableCommand {
             --expire makes the entry of a key stale instead. Depending on their options, services use a stale entry \
             while they load a new value, or if the load fails. If the service that wrote the entry does not allow \
             stale values, or the entry is encrypted or signed, it is removed.
+
+            An encrypted cache needs --key-file for --key and --tag, and refuses --prefix.
             """
     )
 
@@ -98,6 +106,7 @@ package struct CacheInvalidateCommand: AsyncParsableCommand {
     var expire = false
     @Flag(name: .long, help: "With --all: do not ask for confirmation.")
     var yes = false
+    @OptionGroup var keys: KeyOptions
     @OptionGroup var audit: AuditOptions
     @OptionGroup var output: FormatOptions
 
@@ -115,7 +124,7 @@ package struct CacheInvalidateCommand: AsyncParsableCommand {
 
     /// Invalidates the entries.
     package func run() async throws {
-        let cache = try await self.target.openExisting(key: self.key)
+        let cache = try await self.target.openExisting(key: self.keys.namingKeys() == nil ? self.key : nil)
         func recording<Result>(_ details: [String: String], change: () async throws -> Result) async throws -> Result {
             try await self.audit.recording(
                 AuditedChange(.invalidate, of: self.target.namespace, details: [details]),
@@ -124,15 +133,18 @@ package struct CacheInvalidateCommand: AsyncParsableCommand {
         }
         if let key = self.key {
             let shown = TerminalText.escaped(key)
+            let inspector = try await self.keys.naming(key, in: cache.inspector)
+            let editor = try self.target.editor(of: inspector, in: cache.parts)
             if !self.expire {
-                let removals = try await recording(["key": key]) { try await cache.editor.remove(typed: [key]) }
+                let removals = try await recording(["key": key]) { try await editor.remove(typed: [key]) }
                 guard removals.contains(where: \.wasThere) else {
                     return try self.tell(Removal.summary(removals), number: removals.first?.version, as: "absent")
                 }
                 return try self.tell("removed '\(shown)'", number: removals.first?.version, as: "removed")
             }
             let expiry = try await recording(["key": key, "expire": "true"]) {
-                try await cache.editor.expire(try await cache.inspector.find(key)?.key ?? key)
+                guard inspector.names == nil else { return try await editor.expire(UnicodeNormalization.nfc(key)) }
+                return try await editor.expire(try await inspector.find(key)?.key ?? key)
             }
             switch expiry {
             case .absent:
@@ -162,9 +174,12 @@ package struct CacheInvalidateCommand: AsyncParsableCommand {
             (scope, details) = (.all, ["all": "true"])
             try await self.confirm()
         }
+        let isExpected = self.keys.keyFile != nil
+        let inspector = try await cache.inspector.naming(scope, with: self.keys.namingKeys(), isExpected: isExpected)
+        let editor = try self.target.editor(of: inspector, in: cache.parts)
         var purge: TierPurge?
         let generation = try await recording(details) {
-            let (generation, untold) = try await cache.editor.setGeneration(of: scope)
+            let (generation, untold) = try await editor.setGeneration(of: scope)
             if scope == .all { purge = TierPurge(of: cache.inspector, below: generation) }
             guard let untold else { return generation }
             await Self.finish(&purge)

@@ -80,7 +80,9 @@ package struct CacheSetCommand: AsyncParsableCommand {
             tags: self.tags
         )
         try draft.validate(in: self.target.namespace)
-        let format = try await self.settings.format(for: [draft.key], in: cache.inspector)
+        let inspector = try await self.settings.namingNewEntries(in: cache.inspector)
+        let editor = try self.target.editor(of: inspector, in: cache.parts)
+        let format = try await self.settings.format(for: [draft.key], in: inspector)
         if value.count > CacheLimits.defaultMaximumValue {
             Output.note(
                 "the value has more than \(CacheLimits.defaultMaximumValue) bytes: only services with a larger maximumSharedValue read it"
@@ -88,7 +90,7 @@ package struct CacheSetCommand: AsyncParsableCommand {
         }
         let change = AuditedChange(.cacheSet, of: self.target.namespace, details: [["key": draft.key]])
         let version = try await self.audit.recording(change) {
-            guard let version = try await cache.editor.write([draft], as: format).first ?? nil else {
+            guard let version = try await editor.write([draft], as: format).first ?? nil else {
                 throw CommandFailure(ExitStatus.unavailable, message: "the store did not store the value")
             }
             return version

@@ -49,9 +49,10 @@ package struct CacheWarmCommand: AsyncParsableCommand {
     /// Loads the input into the cache.
     package func run() async throws {
         let cache = try self.target.open(writing: true)
+        let inspector = try await self.settings.namingNewEntries(in: cache.inspector)
         let work = try CacheWarming(
-            cache.editor,
-            inspector: cache.inspector,
+            self.target.editor(of: inspector, in: cache.parts),
+            inspector: inspector,
             settings: self.settings,
             onlyIfAbsent: self.onlyIfAbsent
         )
@@ -313,7 +314,7 @@ final class CacheWarming: Sendable {
             return format
         }
         do {
-            try self.settings.check(format, against: try await self.inspector.inspect(keys).compactMap(\.valid))
+            try self.settings.check(format, against: try await self.inspector.inspect(keys: keys).compactMap(\.valid))
         } catch let failure as CommandFailure {
             throw CommandFailure(failure.status, message: "\(self.counts.stop): \(failure.message ?? "")")
         }

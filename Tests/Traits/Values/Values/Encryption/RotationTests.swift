@@ -55,13 +55,15 @@ struct RotationTests {
         let line = "1f3a9c02 xaes-256-gcm next 2026-03-01T09:00:00Z \(try SampleKeys.key(2).base64)"
         #expect(added.text == text + line + newline)
         let promoted = try added.promoting(Self.new, at: Self.start + 60, afterDistribution: .zero)
+        let names = "6e616d65 xaes-256-gcm previous \(try #require(promoted.keyForNames).base64)"
         let expected = [
-            "# Keys of the shop", "", "1f3a9c55 xaes-256-gcm previous 2026-03-01T09:01:00Z \(secret) # from Anna",
+            "# Keys of the shop", "", names + " # keep this line: it hashes keys and tags",
+            "1f3a9c55 xaes-256-gcm previous 2026-03-01T09:01:00Z \(secret) # from Anna",
             "# The end", line.replacing("next 2026-03-01T09:00", with: "primary 2026-03-01T09:01"), "",
         ]
         #expect(promoted.text == expected.joined(separator: newline))
         let retired = try promoted.retiring(0x1F3A_9C55, at: Self.start + 60, afterLifetime: .zero)
-        #expect(retired.text == (expected[..<2] + expected[3...]).joined(separator: newline))
+        #expect(retired.text == (expected[..<3] + expected[4...]).joined(separator: newline))
         // What is written is read again.
         #expect(try KeyFile(promoted.text).entries.map(\.since) == promoted.entries.map(\.since))
         #expect(try KeyFile(promoted.text).text == promoted.text)

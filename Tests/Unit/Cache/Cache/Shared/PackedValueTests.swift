@@ -46,6 +46,8 @@ struct SumEncryption: CacheEncryption {
         }
         return hidden.map { $0 ^ UInt8(truncatingIfNeeded: value.keyID) }
     }
+
+    func keyedHashes(of bytes: [UInt8]) -> [KeyedHash] { [KeyedHash(secretID: 7, bytes: SHA256.hash(bytes))] }
 }
 
 @Suite("Compressed and encrypted values", .timeLimit(.minutes(15)))
@@ -64,11 +66,16 @@ struct PackedValueTests {
         let shared = Shared()
         let writer = try Node(shared, hasBus: false, hasLocks: false, writing)
         try await withCacheService(writer.caches) { _ in try await writer.cache.set(value, for: "k") }
-        let size = try await shared.tier.read(["k"], in: "test").entries[0].payload?.count ?? 0
+        let size = try await shared.tier.read([Self.name(in: shared)], in: "test").entries[0].payload?.count ?? 0
         try await change(shared)
         let reader = try Node(shared, hasBus: false, hasLocks: false, reading)
         let found = try await withCacheService(reader.caches) { _ in try await reader.cache.get("k") }
         return (found, size, reader.statistics)
+    }
+
+    /// The name of the only entry.
+    private static func name(in shared: Shared) async throws -> String {
+        try #require(try await shared.tier.keys(in: "test", prefix: "", after: nil).keys.first)
     }
 
     private static func encrypted(_ writer: UInt32, _ others: UInt32...) -> Configure {
@@ -144,22 +151,18 @@ struct PackedValueTests {
         }
     }
 
-    @Test("encryption is introduced without a miss: first all processes read it, then they write it")
+    @Test("a process with keys that does not encrypt shares the entries of one without keys")
     func introduction() async throws {
         let prepared: Configure = {
             Self.encrypted(1)(&$0)
             $0.packsValues = false
         }
-        for (writing, reading) in [({ _ in }, prepared), (prepared, { _ in }), (Self.encrypted(1), prepared)]
-            as [(
-                Configure, Configure
-            )]
-        {
+        for (writing, reading) in [({ _ in }, prepared), (prepared, { _ in })] as [(Configure, Configure)] {
             #expect(try await self.exchange(writing: writing, reading: reading).value == Self.long)
         }
     }
 
-    @Test("a value in clear, of another key or without a key is a miss with its reason")
+    @Test("a value of another key or version is a miss with its reason, and one under another name is a miss")
     func rejections() async throws {
         func reasons(_ writing: @escaping Configure, _ reading: @escaping Configure) async throws
             -> [ValueRejection: UInt64]
@@ -168,12 +171,8 @@ struct PackedValueTests {
             #expect(result.value == nil)
             return result.statistics.rejections
         }
-        #expect(try await reasons({ _ in }, Self.encrypted(1)) == [.notEncrypted: 1])
-        let signedByAnotherKey: Configure = {
-            ($0.encryption, $0.encryptsValues) = (SumEncryption(writer: 2, keys: [2]), false)
-        }
-        #expect(try await reasons(signedByAnotherKey, Self.encrypted(1)) == [.notEncrypted: 1])
-        #expect(try await reasons(Self.encrypted(1), { _ in }) == [.unknownKey: 1])
+        #expect(try await reasons({ _ in }, Self.encrypted(1)).isEmpty)
+        #expect(try await reasons(Self.encrypted(1), { _ in }).isEmpty)
         #expect(try await reasons(Self.encrypted(1), Self.encrypted(2)) == [.unknownKey: 1])
         #expect(try await reasons({ $0.schemaVersion = 1 }, { $0.schemaVersion = 2 }) == [.schema: 1])
         #expect(try await reasons({ _ in }, { $0.validation = { _ in throw CancellationError() } }) == [.invalid: 1])
@@ -183,12 +182,13 @@ struct PackedValueTests {
     func context() async throws {
         func tampered(_ change: @escaping (inout Envelope) -> Void) async throws -> [ValueRejection: UInt64] {
             try await self.exchange(writing: Self.encrypted(1), reading: Self.encrypted(1)) { shared in
-                let payload = try #require(try await shared.tier.read(["k"], in: "test").entries[0].payload)
-                var envelope = try Envelope(payload, for: "k", in: "test", limit: 1 << 20)
+                let name = try await Self.name(in: shared)
+                let payload = try #require(try await shared.tier.read([name], in: "test").entries[0].payload)
+                var envelope = try Envelope(payload, for: name, in: "test", limit: 1 << 20)
                 change(&envelope)
                 let write = TierWrite(
-                    key: "k",
-                    payload: envelope.encoded(for: "k", in: "test"),
+                    key: name,
+                    payload: envelope.encoded(for: name, in: "test"),
                     timeToLive: .seconds(60)
                 )
                 _ = try await shared.tier.write([write], in: "test")
@@ -198,7 +198,22 @@ struct PackedValueTests {
         #expect(try await tampered { $0.tags = ["a"] } == [.notAuthentic: 1])
         #expect(try await tampered { $0.generation = 1 } == [.notAuthentic: 1])
         #expect(try await tampered { $0.isNotFound = true } == [.notAuthentic: 1])
+        #expect(try await tampered { $0.form = nil } == [.notEncrypted: 1])
         #expect(try await tampered { _ in }.isEmpty)
+    }
+
+    @Test("a shared cache refuses an encryption that cannot hide its keys")
+    func withoutHashes() throws {
+        struct ValuesOnly: CacheEncryption {
+            func seal(_ bytes: ArraySlice<UInt8>, authenticating context: [UInt8]) -> SealedValue {
+                SealedValue(keyID: 1, bytes: bytes)
+            }
+            func open(_ value: SealedValue, authenticating context: [UInt8]) -> [UInt8] { Array(value.bytes) }
+        }
+        let error = #expect(throws: CacheError.self) {
+            try Node(Shared(), hasBus: false, hasLocks: false) { $0.encryption = ValuesOnly() }
+        }
+        #expect(error?.message.contains("keyedHashes(of:)") == true)
     }
 
     @Test("a value that the validation rejects is neither written nor returned")

@@ -34,6 +34,13 @@ struct RollOutTests {
         /// What all steps have in common.
         var common: Step = { _ in }
         let steps: [Step]
+
+        func hidesNames(at step: Int) -> Bool {
+            var configuration = CacheConfiguration<String, String>()
+            self.common(&configuration)
+            self.steps[step](&configuration)
+            return configuration.encryption != nil && configuration.encryptsValues && configuration.packsValues
+        }
     }
 
     static let long = String(repeating: "a", count: 1000)
@@ -93,6 +100,8 @@ struct RollOutTests {
     func neighbours(rollOut: RollOut) throws {
         for first in rollOut.steps.indices {
             for second in rollOut.steps.indices where abs(first - second) <= 1 {
+                // The step that hides the names of entries begins with an empty cache.
+                guard rollOut.hidesNames(at: first) == rollOut.hidesNames(at: second) else { continue }
                 try simulate { clock in
                     let shared = Shared(clock: clock)
                     let nodes = try [first, second].map { step in

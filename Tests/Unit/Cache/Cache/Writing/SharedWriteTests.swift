@@ -351,6 +351,7 @@ struct SourceWriteTests {
                 throw Failure()
             }
             func open(_ value: SealedValue, authenticating context: [UInt8]) throws -> [UInt8] { throw Failure() }
+            func keyedHashes(of bytes: [UInt8]) -> [KeyedHash] { [KeyedHash(secretID: 7, bytes: SHA256.hash(bytes))] }
         }
         try simulate { clock in
             let (source, journal) = (Source(), PaperJournal())
