@@ -31,6 +31,7 @@ public struct AccessClient: Sendable, Hashable {
     /// Returns whether the client may do something with a lock.
     ///
     /// The locks `cache/NAME/KEY` and `cache-write/NAME/KEY` can be seen, taken and revoked only with that right to the cache.
+    /// Both names can contain slashes. `cache/a/b/c` may belong to the cache `a/b`, so a right to `a` alone is not enough.
     ///
     /// - Parameters:
     ///   - permission: What it wants to do.
@@ -40,7 +41,11 @@ public struct AccessClient: Sendable, Hashable {
         let rules = self.rules(for: permission)
         guard rules.contains(where: { $0.applies(to: lock.name, patterns: $0.locks) }) else { return false }
         guard let path = lock.cachePath else { return true }
-        return rules.contains { $0.applies(toCacheAt: path) }
+        guard rules.contains(where: { $0.applies(toCacheAt: path) }) else { return false }
+        let isAllowed = (1..<path.count).map { count in
+            self.allows(permission, cache: path.prefix(count).joined(separator: "/"))
+        }
+        return !isAllowed.drop { !$0 }.contains(false)
     }
 
     /// Returns whether the client may do something with a cache.

@@ -10,7 +10,8 @@ struct CacheLockTests {
         arguments: [
             ("cache/sessions/ada", nil, false), ("cache-write/sessions/ada", nil, false), ("cache/rebuild", nil, true),
             ("cache/sessions/ada", "sess*", true), ("cache/sessions/ada", "*ada", false),
-            ("cache/eu/users/ada", "eu/*", true),
+            ("cache/eu/users/ada", "eu/*", true), ("cache/eu/users/ada", "eu", false), ("cache/eu/ada", "eu", true),
+            ("cache/eu/users/ada", "eu*", true), ("cache/eu/users/old/ada", "eu/users", false),
             ("cache/eu/ada", "eu/*", false), ("cache/sessions/\u{301}a", nil, false), ("cache/100%25/a", "100%", true),
         ] as [(String, ResourcePattern?, Bool)]
     )
