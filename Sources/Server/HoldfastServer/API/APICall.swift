@@ -36,8 +36,8 @@ struct APICall: Sendable {
         self.caller = try caller.reauthenticated()
     }
 
-    /// Whether the request shows that it came through a proxy.
-    var isForwarded: Bool { self.request.isForwarded(over: self.connection) }
+    /// Whether the client itself is known to have opened the connection.
+    var isDirect: Bool { self.request.isDirect(over: self.connection) }
 
     /// Reads the body: JSON, or a form such as `curl -d name=nightly` sends it.
     func body<Body: Decodable>(as type: Body.Type = Body.self) throws -> Body {

@@ -29,6 +29,10 @@ struct HoldStream: Sendable {
     private let call: APICall
     private let operations: LockOperations
     private let audit: AuditLog?
+    /// Whether the end of the connection means that the work has ended.
+    ///
+    /// A proxy also closes its connections when it restarts, and a client that knows the id may go on at another server.
+    private let endsWithConnection: Bool
 
     init(_ body: AcquireBody, call: APICall, operations: LockOperations, audit: AuditLog?) {
         self.body = body
@@ -36,14 +40,10 @@ struct HoldStream: Sendable {
         self.call = call
         self.operations = operations
         self.audit = audit
+        self.endsWithConnection = body.request == nil && call.isDirect
     }
 
     private var clients: ClientLocks { self.operations.locks.clients }
-
-    /// Whether the end of the connection means that the work has ended.
-    ///
-    /// A proxy also closes its connections when it restarts, and a client that knows the id may go on at another server.
-    private var endsWithConnection: Bool { self.body.request == nil && !self.call.isForwarded }
 
     private func record(_ action: AuditAction, error: (any Error)? = nil) {
         self.audit?.record(action, on: (self.body.name, self.id), by: self.call.caller, error: error)

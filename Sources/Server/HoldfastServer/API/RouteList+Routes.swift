@@ -9,12 +9,12 @@ extension RouteList {
     /// Does the work of a route.
     typealias Handler = @Sendable (APICall, Self) async throws -> Response
 
-    /// Returns routes that check the method, the client's limit and the body, and answer errors as problems.
+    /// Returns routes that check the caller, the method, the client's limit and the body, and answer errors as problems.
     static func routes<Context: RequestContext>(
         limits: RequestLimits?,
         handler: @escaping Handler
     ) -> RouteCollection<Context> {
-        let routes = RouteCollection(context: Context.self)
+        let routes = RouteCollection(context: Context.self).add(middleware: DefaultAccess<Context>())
         for route in Self.allCases {
             for method in HTTPRequest.Method.known {
                 routes.on(RouterPath(route.path), method: method) { request, context in

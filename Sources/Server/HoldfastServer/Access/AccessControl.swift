@@ -14,13 +14,12 @@ import Synchronization
 /// let pages = router.group().add(middleware: AccessControl(.policy(file), audit: audit))
 /// ```
 ///
-/// The page and the API ask it what the caller may do. Behind other authentication, without this middleware, the page is
-/// read-only and the API gives no locks.
+/// The page and the API ask it what the caller may do. Without this middleware, they admit the callers of
+/// ``ServerAccess/thisMachine`` and only show state. Behind the login of your application, use ``ServerAccess/everybody``.
 ///
 /// A change is refused if `Sec-Fetch-Site` names another origin. Browsers send that header only over https and to
 /// localhost. Without it, a request with `Origin` needs the same host in `Host` or `X-Forwarded-Host`, or the header
-/// `X-Requested-With`. Without tokens, a request is treated as forwarded if it has `Forwarded`, `Via`, `X-Real-IP` or
-/// any `X-Forwarded-…`, or is HTTP/1.0 with `Connection: close`. A `Host` that is not local gets status 421.
+/// `X-Requested-With`.
 public struct AccessControl<Context: RequestContext>: RouterMiddleware {
     private let access: ServerAccess
     private let audit: AuditLog?
@@ -44,10 +43,11 @@ public struct AccessControl<Context: RequestContext>: RouterMiddleware {
         context: Context,
         next: @concurrent (Request, Context) async throws -> Response
     ) async throws -> Response {
-        let peer = (context as? any RemoteAddressRequestContext)?.remoteAddress?.ipAddress.flatMap { IPAddress($0) }
+        let peer = (context as? any RemoteAddressRequestContext)?.remoteAddress?.ip
         let connection = (context as? ServerRequestContext)?.connection
+        let origin = self.access.dependsOnOrigin ? RequestOrigin(of: request, context: context) : .unknown
         let identify: @Sendable () -> Result<Caller, ServerAccess.Refusal> = {
-            self.caller(of: request, from: peer, over: connection)
+            self.caller(of: request, from: peer, over: connection, origin: origin)
         }
         var caller: Caller
         switch identify() {
@@ -60,8 +60,11 @@ public struct AccessControl<Context: RequestContext>: RouterMiddleware {
         var status: HTTPResponse.Status?
         defer { if status == .forbidden { self.recordRefusal(of: request, by: caller.actor, code: "forbidden") } }
         do {
-            let response = try await Caller.$current.withValue(caller) { try await next(request, context) }
+            var response = try await Caller.$current.withValue(caller) { try await next(request, context) }
             status = response.status
+            if origin == .thisMachine {
+                response.headers[.accelRedirect] = RequestOrigin.redirectForNginx(of: request, context: context)
+            }
             return response
         } catch let error as any HTTPResponseError {
             status = error.status
@@ -73,7 +76,8 @@ public struct AccessControl<Context: RequestContext>: RouterMiddleware {
     private func caller(
         of request: Request,
         from peer: IPAddress?,
-        over connection: ClientConnection?
+        over connection: ClientConnection?,
+        origin: RequestOrigin
     ) -> Result<Caller, ServerAccess.Refusal> {
         var name: String?
         do throws(ServerAccess.Refusal) {
@@ -81,7 +85,7 @@ public struct AccessControl<Context: RequestContext>: RouterMiddleware {
                 of: request,
                 from: peer,
                 certificateNames: connection?.certificate?() ?? [],
-                isForwarded: request.isForwarded(over: connection)
+                origin: origin
             )
             name = caller.client.name
             guard request.onlyReads || request.isOfThisSite else { throw .otherSite }
@@ -93,8 +97,9 @@ public struct AccessControl<Context: RequestContext>: RouterMiddleware {
             case .noCredential where connection?.certificate == nil: return .failure(error)
             case .noCredential: code = AccessRefusal.Reason.unknown.rawValue
             case .refused(let refusal): (name, code) = (refusal.client, refusal.reason.rawValue)
-            case .foreignHost: code = "foreignHost"
-            case .forwarded: code = "forwarded"
+            case .notLocal(.foreignHost): code = "foreignHost"
+            case .notLocal(.proxy): code = "forwarded"
+            case .notLocal: code = "otherMachine"
             case .otherSite: code = "otherSite"
             }
             let address = self.access.address(of: request, from: peer)
@@ -110,14 +115,8 @@ public struct AccessControl<Context: RequestContext>: RouterMiddleware {
     }
 
     private static func response(to refusal: ServerAccess.Refusal, over connection: ClientConnection?) -> Response {
-        let advice = "start the server with --access or --token-file, or with --insecure if the proxy checks callers"
         switch refusal {
-        case .foreignHost:
-            let detail = "a server without tokens answers only as localhost; for other host names, \(advice)"
-            return Problem(421, code: "foreignHost", detail: detail).response
-        case .forwarded:
-            let detail = "a server without tokens changes nothing for requests that come through a proxy; \(advice)"
-            return Problem(403, code: "forbidden", detail: detail).response
+        case .notLocal(let origin): return Self.problem(withOrigin: origin).response
         case .otherSite:
             return Problem(403, code: "forbidden", detail: "a page of another site sent this request").response
         case .noCredential, .refused:
@@ -127,6 +126,23 @@ public struct AccessControl<Context: RequestContext>: RouterMiddleware {
             if connection?.certificate != nil { problem.headers[.connection] = "close" }
             return problem.response
         }
+    }
+
+    private static func problem(withOrigin origin: RequestOrigin) -> Problem {
+        let cause =
+            switch origin {
+            case .foreignHost: "this request does not name localhost as its host"
+            case .proxy(let sign): "this request shows a proxy: \(sign)"
+            case .otherMachine, .thisMachine: "this request does not come from a loopback address"
+            case .unknown: "the router's context does not tell who calls, as ServerRequestContext would"
+            }
+        let detail = """
+            without a login, the server answers only its own machine, and \(cause). Start `holdfast serve` with \
+            --access or --token-file, or with --insecure if a proxy checks callers. In your own server, add \
+            AccessControl(.policy(file)), or AccessControl(.everybody) behind your own login
+            """
+        return origin == .foreignHost
+            ? Problem(421, code: "foreignHost", detail: detail) : Problem(403, code: "forbidden", detail: detail)
     }
 }
 

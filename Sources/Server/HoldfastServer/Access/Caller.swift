@@ -19,7 +19,7 @@ struct Caller: Sendable {
 
     /// The caller of the present request.
     ///
-    /// Without ``AccessControl``, it may only see names.
+    /// Without ``AccessControl``, it may only see names, and ``DefaultAccess`` admits only this machine.
     @TaskLocal static var current = Caller(
         client: AccessClient(name: "anonymous", rules: [AccessRule(.viewer)]),
         address: "",

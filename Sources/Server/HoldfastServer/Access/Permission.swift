@@ -5,8 +5,11 @@ public import HoldfastAccess
 public import Hummingbird
 
 /// Lets only callers pass that may do something, as ``AccessControl`` found out.
+///
+/// Without ``AccessControl``, only this machine passes, and only to see names.
 public struct Permission<Context: RequestContext>: RouterMiddleware {
     private let permission: AccessPermission
+    private let defaultAccess = DefaultAccess<Context>()
 
     /// Creates the middleware.
     ///
@@ -21,7 +24,7 @@ public struct Permission<Context: RequestContext>: RouterMiddleware {
         next: @concurrent (Request, Context) async throws -> Response
     ) async throws -> Response {
         do { try Caller.current.requireSome(self.permission) } catch { return error.response }
-        return try await next(request, context)
+        return try await self.defaultAccess.handle(request, context: context, next: next)
     }
 }
 #endif

@@ -9,15 +9,6 @@ extension Request {
     /// Whether the method changes nothing.
     var onlyReads: Bool { self.method == .get || self.method == .head }
 
-    /// Whether the request has a header that proxies add, or its connection is that of a proxy.
-    func isForwarded(over connection: ClientConnection?) -> Bool {
-        if connection?.speaksLikeProxy == true { return true }
-        return self.headers.contains { field in
-            let name = field.name.canonicalName
-            return name == "forwarded" || name == "via" || name == "x-real-ip" || name.hasPrefix("x-forwarded-")
-        }
-    }
-
     /// Whether the request comes from a page of this server, or from no page.
     ///
     /// Browsers add the password that they remember to requests of any page, but they also say which page it is.

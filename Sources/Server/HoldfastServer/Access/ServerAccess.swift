@@ -18,17 +18,21 @@ public struct ServerAccess: Sendable {
 
     let kind: Kind
 
-    /// Whoever calls a server without tokens through a proxy.
-    private static let forwarded = AccessClient(name: "forwarded", rules: [AccessRule(.viewer), AccessRule(.scraper)])
+    /// Whether the origin of a request decides, and not a credential.
+    var dependsOnOrigin: Bool { if case .thisMachine = self.kind { true } else { false } }
 
     /// Every program of this machine, without a token.
     ///
     /// Requests must name this machine as their host. A page of another site could otherwise call a server on this
-    /// machine, under a name that leads to 127.0.0.1. Requests that a proxy has forwarded can come from anywhere, and may
-    /// only read.
+    /// machine, under a name that leads to 127.0.0.1. Requests from other addresses, over a Unix socket or through a
+    /// proxy are refused. A request counts as forwarded if it names another port than the server's, is HTTP/1.0 with
+    /// `Connection: close`, or has a header that browsers, HTTP libraries and tracers do not send themselves.
+    ///
+    /// A context that is no `RemoteAddressRequestContext` does not tell who calls. With it, reads are refused while another
+    /// machine has a connection to this process, and changes if the process listens on any address but a loopback one.
     public static let thisMachine = ServerAccess(kind: .thisMachine)
 
-    /// Everybody who reaches the server, without a token.
+    /// Everybody who reaches the server, without a token: for routes behind the login of an application or a proxy.
     public static let everybody = ServerAccess(kind: .everybody)
 
     /// Everybody who knows one secret.
@@ -57,10 +61,8 @@ public struct ServerAccess: Sendable {
         case noCredential
         /// The policy does not accept what the client sent.
         case refused(AccessRefusal)
-        /// The request names another host than this machine.
-        case foreignHost
-        /// A proxy has forwarded a change to a server without tokens.
-        case forwarded
+        /// A server without tokens does not know that the request comes from this machine.
+        case notLocal(RequestOrigin)
         /// A page of another site has sent a change.
         case otherSite
     }
@@ -71,14 +73,14 @@ public struct ServerAccess: Sendable {
     ///   - request: The request.
     ///   - connection: The address from which the server was called.
     ///   - certificateNames: The names in the certificate of the client.
-    ///   - isForwarded: Whether the request shows that it came through a proxy.
+    ///   - origin: Where the request comes from.
     /// - Returns: The caller.
     /// - Throws: ``Refusal``.
     func caller(
         of request: Request,
         from connection: IPAddress?,
         certificateNames: [String],
-        isForwarded: Bool = false
+        origin: RequestOrigin
     ) throws(Refusal) -> Caller {
         let program = Self.program(in: request)
         let token = request.headers[.authorization].flatMap { AccessCredential(authorization: $0) }
@@ -89,10 +91,8 @@ public struct ServerAccess: Sendable {
         switch self.kind {
         case .everybody: return caller(.local)
         case .thisMachine:
-            guard request.onlyReads || !isForwarded else { throw .forwarded }
-            let name = ListenAddress(request.head.authority ?? "")?.host ?? request.head.authority ?? ""
-            guard ListenAddress.isLoopback(name) else { throw .foreignHost }
-            return caller(isForwarded ? Self.forwarded : .local)
+            guard origin == .thisMachine else { throw .notLocal(origin) }
+            return caller(.local)
         case .secret(let secret):
             guard case .token(let given) = token else { throw .noCredential }
             guard ConstantTime.isEqual(ClientToken.hash(of: given), to: ClientToken.hash(of: secret())) else {

@@ -103,12 +103,14 @@ public struct ServerRequestContext: RequestContext, RemoteAddressRequestContext 
     public var coreContext: CoreRequestContextStorage
     /// The address from which the server was called.
     public let remoteAddress: SocketAddress?
+    let localAddress: SocketAddress?
     let connection: ClientConnection?
 
     /// Creates the context of a request.
     public init(source: ApplicationRequestContextSource) {
         self.coreContext = .init(source: source)
         self.remoteAddress = source.channel.remoteAddress
+        self.localAddress = source.channel.localAddress
         self.connection = .of(source.channel)
     }
 }

@@ -30,7 +30,7 @@ extension LockDashboard {
             } else {
                 ServiceProfile(try await self.feed.locks.profile(for: .seconds(seconds)), process: name)
             }
-        // Keys can be secrets, and the routes may be open to everybody.
+        // Keys can be secrets, and nobody has logged in.
         if Caller.current.isUnchecked { profile = profile.withKeys(onlyOf: []) }
         let process: JSONObject = ["id": .string(name), "name": .string(name), "profile": profile.jsonValue]
         let answer: JSONObject = ["duration_s": .decimal(seconds, places: 3), "processes": .array([.object(process)])]

@@ -49,9 +49,10 @@ import Synchronization
 ///   lock. It sees no alerts, and the `loads` of all caches together are 0. Changed rules apply within 2 s.
 /// - At most 400 viewers are served at the same time, half of them from one client.
 ///
-/// The page shows no values of caches. It does show names of locks, hosts and programs, so protect the routes
-/// with ``AccessControl`` or with the authentication of your application. With the path of a ``LockAPI``, operators can also
-/// ask holders to release a lock, take it away from them, and run and pause jobs.
+/// The page shows names of locks, hosts and programs, and no values of caches. Without ``AccessControl``, it answers only
+/// the callers of ``ServerAccess/thisMachine``. Behind the login of your application, add `AccessControl(.everybody)`.
+/// With the path of a ``LockAPI``, operators can also ask holders to release a lock, take it away from them, and run and
+/// pause jobs.
 ///
 /// The store is read at most once in each interval, regardless of the number of viewers, and not at all without viewers.
 public final class LockDashboard: Sendable {
@@ -133,7 +134,7 @@ public final class LockDashboard: Sendable {
     /// - Parameter context: The type of the router's context, which the compiler infers.
     /// - Returns: The routes, for `router.addRoutes(_:atPath:)`.
     public func routes<Context: RequestContext>(for context: Context.Type = Context.self) -> RouteCollection<Context> {
-        let routes = RouteCollection(context: context)
+        let routes = RouteCollection(context: context).add(middleware: DefaultAccess<Context>())
         routes.get { _, _ in DashboardPage.response() }
         routes.get("state") { request, _ in
             let query = try DashboardQuery(request)

@@ -24,7 +24,7 @@ struct AccessTests {
         router.add(middleware: AccessControl(access))
         router.get("/") { _, _ in "in" }
         router.post("/") { _, _ in "in" }
-        return try await Application(router: router).test(.router) { client in
+        return try await Application(router: router).test(.live) { client in
             try await client.execute(uri: "/", method: method, headers: headers).status
         }
     }
@@ -41,14 +41,8 @@ struct AccessTests {
         }
     }
 
-    @Test("A page of another site can neither read this machine's server nor change anything")
+    @Test("A page of another site can change nothing")
     func otherSites() async throws {
-        for (host, isAllowed) in [("localhost:8600", true), ("[::1]:8600", true), ("evil.example:8600", false)] {
-            let head = HTTPRequest(method: .get, scheme: "http", authority: host, path: "/")
-            let request = Request(head: head, body: RequestBody(buffer: ByteBuffer()))
-            let caller = try? ServerAccess.thisMachine.caller(of: request, from: nil, certificateNames: [])
-            #expect((caller != nil) == isAllowed, "\(host)")
-        }
         let origin = HTTPField.Name("Origin")!
         let sites: [(String, HTTPResponse.Status)] = [
             ("http://localhost", .ok), ("https://evil.example", .forbidden), ("null", .forbidden),

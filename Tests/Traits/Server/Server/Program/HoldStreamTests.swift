@@ -79,11 +79,16 @@ struct HoldStreamTests {
         )
     }
 
-    @Test func `a connection that a proxy closes does not release the lock`() async throws {
+    /// A TCP proxy adds no header, but its clients name its address as the host.
+    @Test(arguments: [
+        "X-Forwarded-For: 10.0.0.7", "Host: locks.example:$PORT", "Host: 10.0.0.7:$PORT", "Host: 127.0.0.1:1",
+    ])
+    func `a connection that a proxy closes does not release the lock`(header: String) async throws {
         try await Self.run(
             #"""
             serve --insecure
-            hold stream -H 'X-Forwarded-For: 10.0.0.7'; await grep -q held stream
+            PORT=${U##*:}
+            hold stream -H "\#(header)"; await grep -q held stream
             kill $C; wait $C
             is_free && fail "the lock was released"
             id=$(sed -n 's/.*"request":"\([0-9a-f]*\)".*/\1/p' stream)
