@@ -11,7 +11,7 @@ store: sqlite:/var/lib/holdfast-serve/locks.db
 # Nobody is admitted until you make a token: holdfast tokens new NAME --role locker
 access: /etc/holdfast/access.json
 
-# The server rotates this file itself.
+# The server rotates this file itself. While it cannot write the file, it refuses changes by operators; locks go on.
 audit:
   file: /var/log/holdfast/audit.log
 

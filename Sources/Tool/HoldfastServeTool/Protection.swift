@@ -93,8 +93,8 @@ struct Protection {
         var configuration = AuditLogConfiguration()
         configuration.kinds = try settings.value(of: "audit.kinds", Self.kinds) ?? configuration.kinds
         configuration.key = try settings.value(of: "audit.keyFile") { try AuditKey(SecretFile.text(of: $0)) }
-        configuration.isStrict = try settings.isOn("audit.strict")
-        guard !configuration.isStrict || configuration.kinds.contains(.change) else {
+        configuration.allowsUnrecordedChanges = try settings.isOn("audit.allowUnrecordedChanges")
+        guard try !settings.isOn("audit.strict") || configuration.kinds.contains(.change) else {
             throw CommandFailure(
                 setting: "\(settings.origin(of: "audit.strict")) has no effect unless audit.kinds contains change"
             )

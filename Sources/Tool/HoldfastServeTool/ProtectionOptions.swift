@@ -25,7 +25,7 @@ struct ProtectionOptions: ParsableArguments {
     var tokenFile: String?
     @Flag(
         name: .long,
-        help: "Answer other machines, and let requests through a proxy change locks and caches, without a token."
+        help: "Let other machines and requests through a proxy see names and change locks and caches, without a token."
     )
     var insecure = false
     @Option(
@@ -64,7 +64,9 @@ struct ProtectionOptions: ParsableArguments {
         help: ArgumentHelp("What is recorded: operation, access, change (default: access,change).", valueName: "kinds")
     )
     var auditKinds: String?
-    @Flag(name: .long, help: "Refuse changes by operators, and show no values, while the audit log cannot be written.")
+    @Flag(name: .long, help: "Make changes and show values also while the audit log cannot be written.")
+    var auditAllowUnrecordedChanges = false
+    @Flag(name: .long, help: "Do not start with settings that leave changes unrecorded.")
     var auditStrict = false
 
     /// The options by the keys of their settings.
@@ -74,6 +76,7 @@ struct ProtectionOptions: ParsableArguments {
             "rateLimit": self.rateLimit, "keyRateLimit": self.keyRateLimit,
             "audit.file": self.audit, "audit.keyFile": self.auditKeyFile,
             "audit.kinds": self.auditKinds, "audit.strict": self.auditStrict ? "true" : nil,
+            "audit.allowUnrecordedChanges": self.auditAllowUnrecordedChanges ? "true" : nil,
         ]
     }
 }

@@ -43,13 +43,13 @@ struct ServeCommand: AsyncParsableCommand {
               /readyz   200 while the store grants locks, else 503
 
             Without tokens, the server answers only on this machine, and every program of it may take and revoke locks \
-            and invalidate caches, but sees no values; requests that come through a proxy may only read. \
+            and invalidate caches, but sees no values; requests through a proxy get only /livez and /readyz. \
             `holdfast tokens` makes tokens, and says what each client may do. Clients send them as \
             `Authorization: Bearer TOKEN`; browsers ask for them as a password.
 
             The settings of the file are listen, interval, store, access, tokenFile, insecure, rateLimit, \
-            keyRateLimit, caches.store, caches.bus, audit.file, \
-            audit.keyFile, audit.kinds, audit.strict, tls.certificate, tls.key, tls.clients, alerts.webhook, \
+            keyRateLimit, caches.store, caches.bus, audit.file, audit.keyFile, audit.kinds, \
+            audit.allowUnrecordedChanges, audit.strict, tls.certificate, tls.key, tls.clients, alerts.webhook, \
             alerts.alertmanager and alerts.command. Each is also a variable: audit.keyFile is \
             HOLDFAST_SERVE_AUDIT_KEY_FILE. Options come first, then variables, then the file.
 

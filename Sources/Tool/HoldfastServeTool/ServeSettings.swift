@@ -22,7 +22,7 @@ struct ServeSettings: Sendable {
     static let keys = [
         "listen", "interval", "store", "access", "tokenFile", "insecure", "rateLimit", "audit.file", "audit.keyFile",
         "audit.kinds", "audit.strict", "tls.certificate", "tls.key", "tls.clients", "alerts.webhook", "alerts.command",
-        "alerts.alertmanager", "keyRateLimit", "caches.store", "caches.bus",
+        "alerts.alertmanager", "keyRateLimit", "caches.store", "caches.bus", "audit.allowUnrecordedChanges",
     ]
     private static let prefix = "HOLDFAST_SERVE_"
 
@@ -138,7 +138,7 @@ struct ServeSettings: Sendable {
         let needs = [
             ("tls.certificate", "tls.key"), ("tls.key", "tls.certificate"), ("tls.clients", "tls.certificate"),
             ("tls.clients", "access"), ("audit.keyFile", "audit.file"), ("audit.kinds", "audit.file"),
-            ("audit.strict", "audit.file"),
+            ("audit.strict", "audit.file"), ("audit.allowUnrecordedChanges", "audit.file"),
         ]
         for (key, other) in needs where try self.isSet(key) && !self.isSet(other) {
             throw CommandFailure(
@@ -148,14 +148,17 @@ struct ServeSettings: Sendable {
         }
         // The variable with the token is the default of --token-file.
         let ways = ["access", "tokenFile", "insecure"] + (self.isOption("tokenFile") ? [] : ["token"])
-        let chosen = try ways.filter(self.isSet).map(self.origin)
-        guard chosen.count < 2 else {
-            throw CommandFailure(setting: "\(chosen[0]) and \(chosen[1]) cannot be combined; use one of them")
+        for alternatives in [ways, ["audit.strict", "audit.allowUnrecordedChanges"]] {
+            let chosen = try alternatives.filter(self.isSet).map(self.origin)
+            guard chosen.count < 2 else {
+                throw CommandFailure(setting: "\(chosen[0]) and \(chosen[1]) cannot be combined; use one of them")
+            }
         }
     }
 
     private func isSet(_ key: String) throws -> Bool {
-        ["insecure", "audit.strict"].contains(key) ? try self.isOn(key) : self[key] != nil
+        let switches = ["insecure", "audit.strict", "audit.allowUnrecordedChanges"]
+        return switches.contains(key) ? try self.isOn(key) : self[key] != nil
     }
 }
 

@@ -55,6 +55,8 @@ extension AuditAction {
     /// A cached value was shown to somebody.
     public static let cacheRead = AuditAction("cache.read", kind: .access)
 
+    /// A change is about to be made; the detail `action` says which.
+    package static let begin = AuditAction("change.begin", kind: .change)
     /// The holders of a lock were asked to release it.
     public static let revoke = AuditAction("lock.revoke", kind: .change)
     /// A lock was taken away from its holders.

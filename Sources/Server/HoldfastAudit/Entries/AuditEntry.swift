@@ -58,9 +58,10 @@ public enum AuditOutcome: Sendable, Hashable {
 /// - The actor of a command is the user of the machine. Under `sudo`, the detail `sudo_user` has `$SUDO_USER`.
 /// - A change that could not be announced on the bus has the outcome `ok` and the detail `notified: false`. After
 ///   `failed` with `tierUnavailable` or `storeUnavailable`, or a `change.begin` alone, the change may have been made.
+/// - After `failed` with `auditUnavailable`, the change was not made or the value was not shown.
 /// - `access.granted` is recorded once for each client and address, and `access.denied` for each refused request that
 ///   has a token or certificate. Its `code` is `unknown`, `expired`, `network`, `forbidden` or `otherSite`. A server
-///   without tokens records `forwarded` and `foreignHost`.
+///   without tokens records `forwarded`, `foreignHost` and `otherMachine`.
 /// - Renewals are only counted, in the hourly `log.head`.
 /// - A request's id is cut to 8 digits, which cannot release its lock. A token in a reason loses its secret.
 public struct AuditEntry: Sendable, Hashable {

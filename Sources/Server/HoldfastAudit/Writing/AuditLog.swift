@@ -15,8 +15,9 @@ import Synchronization
 /// Each entry contains the hash of the one before, and is signed if the log has a key. `holdfast audit verify` and
 /// ``AuditVerification`` find entries that were changed, removed or added.
 ///
-/// Nothing waits for the file. When it cannot be written, entries wait in memory, and are dropped when there are too
-/// many; the log then records how many. The file is written on a thread of its own.
+/// ``record(_:)`` does not wait for the file. When it cannot be written, entries wait in memory, and are dropped when
+/// there are too many; the log then records how many. ``recordDurably(_:)`` waits, and throws if its entry is not on the
+/// disk. The file is written on a thread of its own.
 ///
 /// - Up to 10,000 entries wait by default, and a quarter of the queue is reserved for changes.
 /// - The file has mode 0600. A full one gets a name such as `audit.log.20260131T140307Z`, and the chain goes on in a
@@ -28,6 +29,8 @@ import Synchronization
 public final class AuditLog: Sendable {
     /// The time after which a failed write is tried again.
     static let retryInterval: Duration = .seconds(5)
+    /// How long a caller waits for the disk.
+    static let writeTimeout: Duration = .seconds(10)
 
     private struct State {
         var queue: AuditQueue
@@ -92,18 +95,36 @@ public final class AuditLog: Sendable {
         wake?.yield()
     }
 
+    /// Records an entry unless its kind is not selected, and returns when it is on the disk.
+    ///
+    /// Call it before a change that must not stay unrecorded. An entry for which it throws can still be written later.
+    ///
+    /// - Parameter entry: The entry.
+    /// - Throws: ``AuditError`` if the file cannot be written, or not within 10 s. After a failed write, it throws at once
+    ///   until ``run()`` has written the file again, which it tries every 5 s.
+    public func recordDurably(_ entry: AuditEntry) async throws(AuditError) {
+        try await self.recordDurably(entry, clock: ContinuousClock())
+    }
+
+    /// Waits with a clock of its own, for tests.
+    func recordDurably(_ entry: AuditEntry, clock: some Clock<Duration>) async throws(AuditError) {
+        guard !self.configuration.allowsUnrecordedChanges else { return self.record(entry) }
+        guard self.configuration.kinds.contains(entry.action.kind) else { return }
+        let entry = entry.limited
+        let refusal = self.state.withLock { state -> String? in
+            if let problem = state.problem { return problem }
+            guard state.queue.hasRoom(for: entry.action.kind) else { return "too many entries wait for \(self.path)" }
+            _ = state.queue.add(entry)
+            return nil
+        }
+        if let refusal { throw AuditError(refusal) }
+        if let problem = await self.flush(clock: clock) { throw AuditError(problem) }
+    }
+
     /// Counts renewals of leases, which are not recorded one by one.
     ///
     /// - Parameter count: The number of renewals.
     public func countRenewals(_ count: Int = 1) { self.renewals.wrappingAdd(count, ordering: .relaxed) }
-
-    /// Whether a change may be made: `false` only if the log is strict and cannot record the change.
-    ///
-    /// The file can become full right after a check, so single changes can still wait in memory.
-    public var canRecord: Bool {
-        guard self.configuration.isStrict else { return true }
-        return self.state.withLock { $0.wake != nil && $0.problem == nil && $0.queue.hasRoom }
-    }
 
     /// Whether entries reach the file.
     public var status: AuditLogStatus { self.state.withLock { $0.status } }
@@ -143,21 +164,47 @@ public final class AuditLog: Sendable {
         self.state.withLock { $0.wake = nil }
     }
 
-    /// Writes what waits, and reports a problem that begins or ends.
+    /// Writes what waits.
     ///
     /// - Parameter action: An action of the log itself that comes last; after ``AuditAction/closed`` the file is closed.
     private func write(_ action: AuditAction?) async {
+        await self.onThread { writer in
+            var last = action.map { AuditEntry($0, by: nil) }
+            last?.details["renewals"] = "\(self.renewals.exchange(0, ordering: .relaxed))"
+            self.writeQueue(followedBy: last, with: &writer, isAwaited: false)
+        }
+    }
+
+    /// Waits until the entries of the queue are on the disk, and returns why they are not.
+    private func flush(clock: some Clock<Duration>) async -> String? {
+        let (statuses, continuation) = AsyncStream.makeStream(of: AuditLogStatus.self)
+        self.thread.async {
+            // A write that has failed meanwhile may have had the entries, and a second flush would not report its error.
+            if self.status.problem == nil {
+                self.writer.withLock { self.writeQueue(followedBy: nil, with: &$0, isAwaited: true) }
+            }
+            continuation.yield(self.status)
+        }
+        return await withTaskGroup(of: Void.self) { group in
+            group.addTask {
+                try? await clock.sleep(for: Self.writeTimeout)
+                continuation.finish()
+            }
+            defer { group.cancelAll() }
+            for await status in statuses { return status.problem }
+            return "\(self.path) was not written in time"
+        }
+    }
+
+    /// Writes the queue, and reports a problem that begins or ends.
+    ///
+    /// Only the thread of the log takes entries from the queue, so that they keep their order.
+    private func writeQueue(followedBy last: AuditEntry?, with writer: inout AuditWriter, isAwaited: Bool) {
         var entries = self.state.withLock { $0.queue.take() }
-        if let action {
-            var entry = AuditEntry(action, by: nil)
-            entry.details["renewals"] = "\(self.renewals.exchange(0, ordering: .relaxed))"
-            entries.append(entry)
-        }
-        await self.onThread { [entries] writer in
-            let result = Result { () throws(AuditError) in try writer.write(entries) }
-            if action == .closed { writer.close() }
-            self.report(result, remaining: writer.backlog.count)
-        }
+        if let last { entries.append(last) }
+        let result = Result { () throws(AuditError) in try writer.write(entries, isAwaited: isAwaited) }
+        if last?.action == .closed { writer.close() }
+        self.report(result, remaining: writer.backlog.count)
     }
 
     private func report(_ result: Result<Void, AuditError>, remaining: Int) {

@@ -26,8 +26,10 @@ public struct AuditLogConfiguration: Sendable {
     ///
     /// A quarter of them is reserved for changes, so that many operations cannot displace them.
     public var capacity = 10_000
-    /// Whether ``AuditLog/canRecord`` is `false` while the file cannot be written.
-    public var isStrict = false
+    /// Whether changes are made and values are shown although the file cannot be written.
+    ///
+    /// ``AuditLog/recordDurably(_:)`` then neither waits nor throws, and a crash or a full queue loses its entries.
+    public var allowsUnrecordedChanges = false
     /// Receives each new head, to keep it elsewhere, such as the log of the system.
     ///
     /// It is called on the thread of the log and must return soon.

@@ -13,10 +13,8 @@ struct AuditQueue {
 
     init(capacity: Int) { self.capacity = max(4, capacity) }
 
-    /// Whether there is room for another change.
-    var hasRoom: Bool { self.hasRoom(for: .change) }
-
-    private func hasRoom(for kind: AuditKind) -> Bool {
+    /// Whether there is room for another entry of a kind.
+    func hasRoom(for kind: AuditKind) -> Bool {
         let reserve = kind == .operation || kind == .access ? self.capacity / 4 : 0
         return self.entries.count + self.taken < self.capacity - reserve
     }

@@ -45,7 +45,12 @@ struct AuditWriter {
     // MARK: - Writing
 
     /// Writes the backlog and further entries.
-    mutating func write(_ entries: [AuditEntry] = []) throws(AuditError) {
+    ///
+    /// - Parameters:
+    ///   - entries: The further entries.
+    ///   - isAwaited: Whether to wait for the disk even if no entry is a change.
+    /// - Throws: ``AuditError`` if an entry is not written.
+    mutating func write(_ entries: [AuditEntry] = [], isAwaited: Bool = false) throws(AuditError) {
         self.backlog += entries
         var file = try self.open()
         let isUrgent = self.backlog.contains { $0.action.kind == .change || $0.action.kind == .log }
@@ -53,7 +58,7 @@ struct AuditWriter {
             try self.writePart(to: file)
             if file.size >= self.sizeLimit { file = try self.rotate(file) }
         }
-        if isUrgent { try file.flush() }
+        if isUrgent || isAwaited { try file.flush() }
     }
 
     /// Closes and unlocks the file; the next write opens it as a new process would.

@@ -167,15 +167,11 @@ public final class LockAPI: Sendable {
     // MARK: - For operators
 
     private func revoke(_ body: RevokeBody, for caller: Caller) async throws -> Response {
-        try self.audit.requireRecording()
-        return try await self.recording(
-            body.isForced ? .forceRelease : .revoke,
-            on: [(body.name, nil)],
-            by: caller,
-            reason: body.reason
-        ) {
-            try await self.operations.revoke(body, for: caller)
-        }
+        let action: AuditAction = body.isForced ? .forceRelease : .revoke
+        let entry = AuditEntry(action, by: caller.actor, on: body.name.name, reason: body.reason)
+        return Self.response(
+            try await self.audit.recording(entry) { try await self.operations.revoke(body, for: caller) }
+        )
     }
 
     /// Performs an operation, and records it in the audit log for each of its locks.
@@ -183,7 +179,6 @@ public final class LockAPI: Sendable {
         _ action: AuditAction,
         on locks: [AuditLog.Subject],
         by caller: Caller,
-        reason: String? = nil,
         operation: () async throws -> LockOperations.Answer
     ) async throws -> Response {
         let result: Result<LockOperations.Answer, any Error>
@@ -193,7 +188,7 @@ public final class LockAPI: Sendable {
         for (index, lock) in locks.enumerated() {
             // The error of a call for several locks says for which of them it failed.
             let error = (failure as? Problem)?.failures.map { $0[index]?.problem } ?? failure
-            self.audit?.record(action, on: lock, by: caller, reason: reason, error: error)
+            self.audit?.record(action, on: lock, by: caller, error: error)
         }
         return Self.response(try result.get())
     }

@@ -20,6 +20,9 @@ info:
     refuse tokens that are lower than one it has seen.
 
     Durations are numbers of seconds, or strings such as `30s` and `1m30s`.
+
+    A server without tokens answers only its own machine, and refuses requests through a proxy with status 403. While the
+    audit log cannot be written, changes by operators and reads of values get status 503 with `auditUnavailable`.
 servers:
   - url: /v1
 security:
@@ -79,8 +82,9 @@ paths:
         yours for that line's `expires_in_s`, and you can renew it with its `request`. Stop your work also when the response
         ends, or when no line has come for the `expires_in_s` of the first one.
 
-        Closing the connection releases the lock. Through a proxy, or if you send a `request`, the lock ends with its lease
-        instead, or when you release the `request` of the first line.
+        Closing a direct connection releases the lock. A connection is direct if the URL has the server's own IP address or
+        `localhost`, and its port, and the request has no header of a proxy. With any other connection, or if you send a
+        `request`, the lock ends with its lease instead, or when you release the `request` of the first line.
       requestBody:
         required: true
         content:
@@ -94,8 +98,8 @@ paths:
           content: { application/x-ndjson: { schema: { type: string } } }
         "202":
           description: |
-            You have waited for 10 s through a proxy or with a `request`. Spaces follow until the first line says that you
-            hold the lock. If the wait fails, a problem with the state `failed` comes without a line break.
+            You have waited for 10 s without a direct connection, or with a `request`. Spaces follow until the first line says
+            that you hold the lock. If the wait fails, a problem with the state `failed` comes without a line break.
           content: { application/x-ndjson: { schema: { type: string } } }
         default: { $ref: "#/components/responses/Problem" }
   /locks/revoke:

@@ -28,8 +28,6 @@ package struct AuditedChange {
 ///
 /// The file is locked only while entries are appended, so that commands can share it, however long they run.
 package struct AuditOptions: ParsableArguments {
-    /// The entries that are on the disk before a change is made.
-    private static let begin = AuditAction("change.begin", kind: .change)
     /// How long a command waits for a file that another process has locked.
     private static let lockTimeout: Duration = .seconds(5)
 
@@ -86,7 +84,7 @@ package struct AuditOptions: ParsableArguments {
             }
             return await Self.append(entries, to: path, configuration: configuration).map(TerminalText.escaped)
         }
-        if let problem = await record(Self.begin, outcome: .ok, adding: ["action": subject.action.name]) {
+        if let problem = await record(.begin, outcome: .ok, adding: ["action": subject.action.name]) {
             throw CommandFailure(
                 ExitStatus.inputOutput,
                 message: "nothing was changed, because it cannot be recorded: \(problem)"

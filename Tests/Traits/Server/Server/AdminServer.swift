@@ -6,6 +6,7 @@ import HoldfastAccess
 import HoldfastAudit
 import HoldfastHummingbird
 import HoldfastOperators
+import HoldfastTestSupport
 import HoldfastTesting
 import Hummingbird
 import HummingbirdTesting
@@ -25,8 +26,6 @@ struct AdminServer: Sendable {
         /// The access, if it is not the file with the clients `admin`, `viewer` and `team`.
         var access: ServerAccess?
         var keyLimit: RateLimit?
-        /// Whether the audit log is strict and is not written.
-        var isAuditStuck = false
     }
 
     struct Answer {
@@ -42,6 +41,7 @@ struct AdminServer: Sendable {
     let client: any TestClientProtocol
     let tokens: [String: String]
     let accessPath: String
+    let auditPath: String
     let tier: MemoryCacheTier
     let bus: MemoryCacheBus
     let products: SharedCache<String, String>
@@ -59,7 +59,18 @@ struct AdminServer: Sendable {
         return Answer(status: response.status.code, text: String(buffer: response.body), headers: response.headers)
     }
 
-    /// Runs a test, and returns the entries of the audit log that are neither about the log nor about log-ins.
+    /// Calls a function while a directory stands at the path of the audit log, after a log-in has been recorded.
+    func whileAuditFails(_ body: () async throws -> Void) async throws {
+        try await eventually("the log-in is not recorded") {
+            try String(contentsOfFile: self.auditPath, encoding: .utf8).contains("access.granted")
+        }
+        try FileManager.default.removeItem(atPath: self.auditPath)
+        try FileManager.default.createDirectory(atPath: self.auditPath, withIntermediateDirectories: false)
+        try await body()
+        try FileManager.default.removeItem(atPath: self.auditPath)
+    }
+
+    /// Runs a test, and returns the entries of the audit log that have the outcome of a change or a read.
     @discardableResult
     static func run(_ options: Options = Options(), _ test: @escaping @Sendable (AdminServer) async throws -> Void)
         async throws -> [AuditRecord]
@@ -69,11 +80,9 @@ struct AdminServer: Sendable {
         let path = folder + "/access.json"
         let tokens = try Self.writeClients(to: path)
         let access = try options.access ?? .policy(AccessFile(path))
-        var configuration = AuditLogConfiguration()
-        configuration.isStrict = options.isAuditStuck
-        let audit = try await AuditLog(path: folder + "/audit.log", configuration: configuration)
+        let audit = try await AuditLog(path: folder + "/audit.log")
         try await withThrowingTaskGroup(of: Void.self) { group in
-            if !options.isAuditStuck { group.addTask { await audit.run() } }
+            group.addTask { await audit.run() }
             defer { group.cancelAll() }
             try await Self.serve(access, keyLimit: options.keyLimit, audit: audit) { client, tier, bus, products in
                 try await test(
@@ -81,6 +90,7 @@ struct AdminServer: Sendable {
                         client: client,
                         tokens: tokens,
                         accessPath: path,
+                        auditPath: audit.path,
                         tier: tier,
                         bus: bus,
                         products: products
@@ -91,7 +101,7 @@ struct AdminServer: Sendable {
         let log = try String(contentsOfFile: audit.path, encoding: .utf8)
         #expect(!log.contains(/hf_\w+_\w{32}/) && !log.contains("secret"), "\(log)")
         return log.split(separator: "\n").compactMap { AuditRecord(line: Array($0.utf8)) }
-            .filter { !$0.action.hasPrefix("log.") && !$0.action.hasPrefix("access.") }
+            .filter { !$0.action.hasPrefix("log.") && !$0.action.hasPrefix("access.") && $0.action != "change.begin" }
     }
 
     private static func serve(
@@ -117,7 +127,9 @@ struct AdminServer: Sendable {
                 router.addRoutes(LockAPI(locks: locks, limits: limits, audit: audit).routes(), atPath: "v1")
                 router.addRoutes(CacheAPI(sharing: shared, limits: limits, audit: audit).routes(), atPath: "v1")
                 router.addRoutes(TokenAPI(access, limits: limits, audit: audit).routes(), atPath: "v1")
-                try await Application(router: router).test(.router) { try await test($0, tier, bus, products) }
+                // Without tokens, the server needs the address of its caller.
+                let setup: TestingSetup = if case .thisMachine = access.kind { .live } else { .router }
+                try await Application(router: router).test(setup) { try await test($0, tier, bus, products) }
             }
         }
     }

@@ -128,27 +128,13 @@ struct CacheAPITests {
         #expect(log.map(\.outcome) == ["ok", "ok"] && log.allSatisfy { $0.details?["notified"] == "false" })
     }
 
-    @Test("A strict log that is not written stops changes and values, but not figures")
-    func strictLog() async throws {
-        try await AdminServer.run(.init(isAuditStuck: true)) { server async throws in
-            let requests = [
-                "caches/remove": Self.key, "caches/value": Self.key, "caches/invalidate": Self.all,
-                "tokens/create": #"{"name":"ci","role":"locker"}"#, "tokens/revoke": #"{"name":"viewer","reason":"r"}"#,
-            ]
-            for (path, body) in requests { #expect(try await server.send(path, body)["code"] == "auditUnavailable") }
-            #expect(server.tier.counts.removals == 0 && server.tier.counts.invalidations == 0)
-            #expect(try await server.send("caches", as: "viewer").status == 200)
-        }
-    }
-
-    @Test("Without tokens, this machine may change caches and sees no values; proxies and other sites only read")
+    @Test("Without tokens, this machine may change caches and sees no values; proxies and other sites change nothing")
     func withoutTokens() async throws {
         try await AdminServer.run(.init(access: .thisMachine)) { server async throws in
             for (name, value) in [("X-Forwarded-For", "192.0.2.1"), ("Sec-Fetch-Site", "cross-site")] {
                 let headers: HTTPFields = [try #require(HTTPField.Name(name)): value]
                 #expect(try await server.send("caches/invalidate", Self.all, headers: headers).status == 403)
                 #expect(try await server.send("profile", "{}", headers: headers).status == 403)
-                #expect(try await server.send("caches", headers: headers).status == 200)
             }
             #expect(server.tier.counts.invalidations == 0)
             #expect(try await server.send("caches/value", Self.key).status == 403)

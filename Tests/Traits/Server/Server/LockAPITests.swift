@@ -200,7 +200,7 @@ struct LockAPITests {
             group.cancelAll()
         }
         let text = try String(contentsOfFile: path, encoding: .utf8)
-        let line = text.split(separator: "\n").first { $0.contains("lock.force-release") }
+        let line = text.split(separator: "\n").last { $0.contains("lock.force-release") }
         #expect(line?.contains("stuck since Monday") == true && line?.contains("127.0.0.1") == true, "\(text)")
     }
 

@@ -72,19 +72,18 @@ struct LogTests {
         #expect(try self.files.verify(heads: noted).fault == nil)
     }
 
-    @Test("a full disk is reported once, stops changes of a strict log only, and leaves a number of dropped entries")
+    @Test("a full disk is reported once, stops changes, and leaves a number of dropped entries")
     func fullDisk() async throws {
         let (statuses, continuation) = AsyncStream.makeStream(of: AuditLogStatus.self)
         var configuration = AuditLogConfiguration.signed
         configuration.capacity = 100
-        configuration.isStrict = true
         configuration.onStatusChange = { continuation.yield($0) }
         self.files.disk.setRoom(700)
         try await self.run(configuration) { log in
             for _ in 0..<10 { log.record(AuditEntry(.acquire, by: nil)) }
             let problem = try #require(await statuses.first { _ in true }?.problem)
             #expect(problem.contains("No space left"))
-            #expect(!log.canRecord)
+            await #expect(throws: AuditError.self) { try await log.recordDurably(AuditEntry(.jobPause, by: nil)) }
             for _ in 0..<200 { log.record(AuditEntry(.acquire, by: nil)) }
             log.record(AuditEntry(.revoke, by: nil, on: "important"))
             #expect(log.status.dropped > 100)
@@ -92,7 +91,7 @@ struct LogTests {
             await self.clock.nextTimerScheduled()
             self.clock.advance(by: AuditLog.retryInterval)
             #expect(await statuses.first { _ in true }?.problem == nil)
-            #expect(log.canRecord)
+            try await log.recordDurably(AuditEntry(.jobRun, by: nil))
         }
         continuation.finish()
         #expect(await statuses.first { _ in true } == nil, "each change is reported once")
@@ -101,17 +100,68 @@ struct LogTests {
         let acquired = records.count { $0.action == "lock.acquire" }
         let dropped = try #require(records.first { $0.action == "log.dropped" }?.details?["operation"])
         #expect(acquired + (Int(dropped) ?? 0) == 210)
-        #expect(records.suffix(3).map(\.action) == ["log.dropped", "lock.revoke", "log.closed"])
+        #expect(records.suffix(4).map(\.action) == ["log.dropped", "lock.revoke", "job.run", "log.closed"])
     }
 
-    @Test("without a strict log, changes are never refused")
-    func lenient() async throws {
-        let log = try await AuditLog(path: self.files.path, configuration: .signed)
-        #expect(log.canRecord)
-        var configuration = AuditLogConfiguration.signed
-        configuration.isStrict = true
-        let other = try LogFolder()
-        #expect(!(try await AuditLog(path: other.path, configuration: configuration)).canRecord, "it does not run")
+    @Test("a durable entry is in the file when the call returns, and the first one that does not fit throws")
+    func durable() async throws {
+        try await self.run { log in
+            try await log.recordDurably(AuditEntry(.cacheRead, by: nil))
+            #expect(try self.files.actions == ["log.opened", "cache.read"])
+            self.files.disk.setRoom(20)
+            await #expect(throws: AuditError.self) { try await log.recordDurably(AuditEntry(.revoke, by: nil)) }
+            self.files.disk.setRoom(.max)
+        }
+        #expect(try self.files.verify().fault == nil)
+    }
+
+    @Test("durable entries of many tasks and other entries make one chain")
+    func concurrent() async throws {
+        try await self.run { log in
+            try await withThrowingDiscardingTaskGroup { group in
+                for _ in 0..<20 {
+                    group.addTask {
+                        log.record(AuditEntry(.acquire, by: nil))
+                        try await log.recordDurably(AuditEntry(.revoke, by: nil))
+                    }
+                }
+            }
+            #expect(try self.files.actions.count == 41)
+        }
+        #expect(try self.files.verify().fault == nil)
+    }
+
+    @Test("a disk that does not answer ends the wait with an error")
+    func silentDisk() async throws {
+        let gate = DispatchSemaphore(value: 0)
+        let write = self.files.disk.write
+        let log = try await AuditLog(path: self.files.path, configuration: .signed) { descriptor, bytes in
+            gate.wait()
+            gate.signal()
+            return write(descriptor, bytes)
+        }
+        defer { gate.signal() }
+        await withDiscardingTaskGroup { group in
+            group.addTask {
+                await self.clock.nextTimerScheduled()
+                self.clock.advance(by: AuditLog.writeTimeout)
+            }
+            await #expect(throws: AuditError.self) {
+                try await log.recordDurably(AuditEntry(.revoke, by: nil), clock: self.clock)
+            }
+        }
+    }
+
+    @Test("a full disk stops nothing if unrecorded changes are allowed, or if the kind is not selected")
+    func unrecorded() async throws {
+        var allowing = AuditLogConfiguration.signed
+        allowing.allowsUnrecordedChanges = true
+        var selecting = AuditLogConfiguration.signed
+        selecting.kinds = [.access]
+        self.files.disk.setRoom(0)
+        for configuration in [allowing, selecting] {
+            try await self.run(configuration) { try await $0.recordDurably(AuditEntry(.revoke, by: nil)) }
+        }
     }
 
     @Test("a log that cannot be opened says so at once")

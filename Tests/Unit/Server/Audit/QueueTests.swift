@@ -23,9 +23,9 @@ struct QueueTests {
     mutating func drops() {
         for _ in 0..<6 { _ = self.add(.acquire) }
         #expect(!self.add(.acquire, .accessDenied, .acquire).contains(true))
-        #expect(self.queue.hasRoom)
+        #expect(self.queue.hasRoom(for: .change))
         _ = self.add(.revoke)
-        #expect(!self.queue.hasRoom)
+        #expect(!self.queue.hasRoom(for: .change))
         _ = self.add(.revoke)
         let entries = self.queue.take()
         #expect(entries.dropFirst(6).map(\.action) == [.dropped, .revoke, .dropped])

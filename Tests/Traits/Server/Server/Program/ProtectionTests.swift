@@ -14,12 +14,6 @@ struct ProtectionTests {
             timeout 20 "$HOLDFAST-serve" --listen 127.0.0.1:0 "$@" 2>refusal; code=$?
             [ $code = 78 ] && [ "$(wc -l <refusal)" = 1 ] && grep -qF -- "$text" refusal || fail "$text: $code $(cat refusal)"
         }
-        # answers STATUS PATH OPTION…
-        answers() {
-            status=$1 path=$2; shift 2
-            got=$(curl -so body -m 60 -w '%{http_code}' "$@" "$U$path")
-            [ "$got" = "$status" ] || fail "$path $*: $got, not $status: $(cat body)"
-        }
         # certificate FILE COMMON-NAME ISSUER [EXTENSION]
         certificate() {
             key="-newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -keyout $1.key -subj /CN=$2"
@@ -34,7 +28,8 @@ struct ProtectionTests {
         """#
 
     private static func run(_ script: String, sourceLocation: SourceLocation = #_sourceLocation) async throws {
-        try await TestDirectory().serverScript(Self.functions + script, sourceLocation: sourceLocation)
+        let functions = TestDirectory.requestFunctions + Self.functions
+        try await TestDirectory().serverScript(functions + script, sourceLocation: sourceLocation)
     }
 
     @Test("A setting that would have no effect stops the start, before a file is created")
@@ -60,6 +55,8 @@ struct ProtectionTests {
             (export HOLDFAST_SERVE_TOKEN=secret; refused '--insecure and HOLDFAST_SERVE_TOKEN' --insecure) || exit 1
             refused '--audit is given twice' --audit audit.log --audit=other.log
             refused '--audit-strict has no effect without audit.file' --audit-strict
+            refused '--audit-allow-unrecorded-changes has no effect' --audit-allow-unrecorded-changes
+            file 'cannot be combined' 'audit: {strict: true, allowUnrecordedChanges: true}'
             refused '--audit-key-file has no effect' --audit-key-file key
             refused '--audit-kinds: ' --audit audit.log --audit-kinds ,
             echo '{"clients": {"a": {"certificates": ["a"], "rules": [{"role": "viewer"}]}}}' >access.json
@@ -93,26 +90,6 @@ struct ProtectionTests {
             answers 401 /metrics -I
             for path in /nothing /state; do curl -s -X HEAD -H 'Connection: close' --ignore-content-length "$U$path"; done >bodies
             [ ! -s bodies ]
-            """#
-        )
-    }
-
-    @Test("Without tokens, a request through a proxy may read, and changes locks only with --insecure")
-    func forwarded() async throws {
-        try await Self.run(
-            #"""
-            serve --audit audit.log
-            for header in 'Forwarded: for=10.0.0.1' 'X-Forwarded-Proto: https' 'X-Real-IP: 10.0.0.1' 'Via: 1.1 proxy'; do
-                answers 403 /v1/locks/revoke -d name=a -H "$header"; answers 200 /state -H "$header"
-            done
-            for route in revoke acquire; do answers 403 /v1/locks/$route -d name=a --http1.0 -H 'Connection: close'; done
-            grep -q -- --insecure body || exit 1
-            answers 421 / -H 'Host: locks.example' -H 'X-Forwarded-For: 10.0.0.1'
-            grep -q -- --access body || exit 1
-            answers 200 /v1/locks/acquire -d name=a --http1.0; answers 200 /v1/locks/acquire -d name=b -H 'Connection: close'
-            await grep -q 'access.denied.*"forwarded"' audit.log
-            serve --insecure
-            answers 200 /v1/locks/acquire -d name=c -H 'X-Forwarded-For: 10.0.0.1'
             """#
         )
     }
