@@ -210,7 +210,8 @@ area("Integrations") {
     let webLayer: Uses = ["HoldfastHTTP", "HoldfastWeb", "HoldfastPrometheus"]
     module("HoldfastVapor", uses: setup + ["HoldfastPostgresKit"] + webLayer + webTypes + vapor)
     module("HoldfastHTTP", uses: cache + http)
-    module("HoldfastHTTPClient", uses: cache + ["HoldfastHTTP"] + httpClient)
+    let certificates = use("NIOSSL", from: "swift-nio-ssl", if: "HTTPClient")
+    module("HoldfastHTTPClient", uses: cache + ["HoldfastHTTP"] + httpClient + certificates)
     module("HoldfastWeb", uses: cache + ["HoldfastHTTP"] + webTypes)
     module("HoldfastHummingbird", uses: cache + webLayer + hummingbird)
     module("HoldfastGRDB", uses: cache + ["CHoldfastSQLite"] + grdb + lifecycle)

@@ -10,9 +10,9 @@ package enum CommitRecord: Sendable {
     case value(CommittedValue)
 }
 
-/// A row for the table of values, which replaces the reservation of its key.
+/// A row for the table of values, which is written unless its key has got a value since it was read.
 package struct CommittedValue: Sendable {
-    /// The versions of the reservation that the value replaces, and of the value.
+    /// The versions of the row that was read, or 0, and of the value.
     package struct Versions: Sendable {
         package let reserved: UInt64
         package let committed: UInt64

@@ -37,9 +37,14 @@ package enum CacheStatus: Sendable, Hashable {
     /// - Parameters:
     ///   - fields: The headers of the response.
     ///   - name: The name of the cache.
-    package func add(to fields: inout HTTPFields, as name: String) {
+    ///   - variant: The headers in the key, of which the first unknown ones are named.
+    package func add(to fields: inout HTTPFields, as name: String, for variant: RequestVariant? = nil) {
         let value: RFC9651BareItem = name.structuredHeadersIsValidToken ? .token(name) : .string(name)
-        let item = Item(bareItem: value, parameters: self.parameters)
+        var parameters = self.parameters
+        if let names = variant?.unknownNames, !names.isEmpty {
+            parameters["split-by"] = .string(names.prefix(8).joined(separator: " "))
+        }
+        let item = Item(bareItem: value, parameters: parameters)
         var serializer = StructuredFieldValueSerializer()
         // A name with characters other than ASCII cannot be encoded, and is left out.
         guard let bytes = try? serializer.writeListFieldValue([.item(item)]) else { return }

@@ -3,8 +3,8 @@
 #if HTTPClient
 import AsyncHTTPClient
 import HTTPTypes
-import HoldfastCache
 import HoldfastHTTP
+import HoldfastSupport
 import NIOHTTP1
 
 #if canImport(FoundationEssentials)
@@ -18,6 +18,11 @@ struct CacheableClientRequest: Sendable {
     /// The request headers that only the server can answer.
     private static let serverHeaders = ["If-Match", "If-Unmodified-Since", "If-Range", "Upgrade"]
 
+    /// The headers that are harmless from a browser, but that a program sends only to select a response.
+    private static let negotiation: [HTTPField.Name] = [
+        .accept, .init(valid: "Accept-Charset"), .acceptEncoding, .acceptLanguage,
+    ]
+
     /// The request of the caller.
     let original: HTTPClientRequest
     /// The method and the headers.
@@ -26,10 +31,12 @@ struct CacheableClientRequest: Sendable {
     let directives: CacheDirectives
     /// The users of the cache.
     let audience: CacheAudience
-    /// The key of the response: the URL up to its query, `#`, and a hash of everything that selects the response.
-    ///
-    /// Versions that stored responses by other rules have no `#` in their keys, so their entries are never read.
+    /// The key of the response: a hash of the path, and a hash of all that selects the response.
     let key: String
+
+    /// The headers in the key.
+    let variant: RequestVariant
+
     /// The tags of all responses for the same URL.
     let tags: Set<String>
 
@@ -38,11 +45,17 @@ struct CacheableClientRequest: Sendable {
     /// - Parameters:
     ///   - request: The request.
     ///   - audience: The users of the cache.
-    ///   - credentials: The headers that contain credentials.
-    init?(_ request: HTTPClientRequest, audience: CacheAudience, credentials: [HTTPField.Name]) {
+    ///   - configuration: The headers that contain credentials, and those that are harmless.
+    ///   - client: What distinguishes the client that sends it from others.
+    init?(
+        _ request: HTTPClientRequest,
+        audience: CacheAudience,
+        configuration: CachedHTTPClientConfiguration,
+        client: ClientBehavior
+    ) {
         let head = request.head
         let directives = CacheDirectives(in: head.headerFields)
-        let present = (credentials.filter { $0 != .authorization } + [.authorization]).filter {
+        let present = (configuration.credentials.filter { $0 != .authorization } + [.authorization]).filter {
             head.headerFields.contains($0)
         }
         // A TLS configuration can hold an identity, and has no form that could be part of a key.
@@ -54,18 +67,16 @@ struct CacheableClientRequest: Sendable {
             return nil
         }
         // In a shared cache, `mayShare` decides what a request with `Authorization` gets.
-        let values = Site.parts(of: head.headerFields, and: audience == .one ? present : [], includingHost: true)
-        let digest = Credentials.digest(of: [address, request.localAddress ?? ""] + values)
-        let path = address.utf8.prefix { $0 != UInt8(ascii: "?") }.prefix(CacheLimits.maximumKey / 2)
-        self.key = "\(String(decoding: path, as: UTF8.self))#\(digest)"
-        let isPlain = audience == .many && !address.utf8.contains(UInt8(ascii: "?"))
-        self.tags = Set([Site.tag(of: [address])] + (isPlain ? [Self.formerTag(of: address)] : []))
+        let harmless = configuration.harmlessHeaders.filter { !present.contains($0) }
+        self.variant = RequestVariant(
+            of: head.headerFields,
+            including: Self.negotiation + present,
+            ignoring: harmless + (audience == .many ? [.authorization] : [])
+        )
+        let parts = [address, request.localAddress ?? "", self.variant.digest, client.digest]
+        self.key = PageKey.prefix(of: address) + Credentials.digest(of: parts)
+        self.tags = [Site.tag(of: [address])]
         (self.original, self.head, self.directives, self.audience) = (request, head, directives, audience)
-    }
-
-    /// Returns the tag by which earlier versions invalidate a URL, which is the URL itself unless that is too long.
-    static func formerTag(of address: String) -> String {
-        address.utf8.count > CacheLimits.maximumTag ? "url \(Validators.entityTag(of: address.utf8))" : address
     }
 
     /// Whether the request has a condition or a range of its own, so that its response is of no use to others.

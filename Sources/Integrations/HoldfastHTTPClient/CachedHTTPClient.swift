@@ -39,9 +39,9 @@ import NIOHTTP1
 /// for another caller's unanswered request. It begins again after a wait for the tier, for another process, or for a
 /// response that the caller must not use.
 ///
-/// **Keys.** A response is selected by the URL, `localAddress`, `Host`, `Origin`, the host, port, scheme and prefix in
-/// `Forwarded` or `X-Forwarded-…`, and the headers that it or a redirect before it names in `Vary`. The key shows the
-/// URL up to its query, and the rest as a SHA-256 hash. A shared cache stores no redirect to a URL with a query.
+/// **Keys** are hashes of the URL, of `localAddress`, of each header that is not known to be harmless, and of the client's
+/// redirects, decompression, proxy, DNS overrides and certificate. After the first 16 combinations of headers, a
+/// combination is stored from its second request on. A shared cache stores no redirect to a URL with a query.
 ///
 /// **Invalidation** covers all users, the URLs in `Location` and `Content-Location` on the same server, and URLs that
 /// redirect to them. It also happens if no response arrives, but not after an error status other than 502 and 504. URLs
@@ -59,6 +59,8 @@ public struct CachedHTTPClient: Sendable {
     private let client: HTTPClient
     private let store: ResponseStore
     private let configuration: CachedHTTPClientConfiguration
+    private let behavior: ClientBehavior
+    private let variants = VariantFilter()
 
     /// Creates a client with a cache in the memory of this process.
     ///
@@ -97,6 +99,7 @@ public struct CachedHTTPClient: Sendable {
         configure: (inout CachedHTTPClientConfiguration) -> Void
     ) {
         self.client = client
+        self.behavior = ClientBehavior(of: client)
         self.store = store
         var configuration = CachedHTTPClientConfiguration()
         configure(&configuration)
@@ -118,10 +121,19 @@ public struct CachedHTTPClient: Sendable {
     /// - Throws: The error of the client, or `CacheError` with code `notRunning` if the cache service is not running.
     public func execute(_ request: HTTPClientRequest, timeout: TimeAmount) async throws -> HTTPClientResponse {
         let deadline = NIODeadline.now() + timeout
-        let credentials = self.configuration.credentials
-        guard let cacheable = CacheableClientRequest(request, audience: self.audience, credentials: credentials) else {
+        let cacheable = CacheableClientRequest(
+            request,
+            audience: self.audience,
+            configuration: self.configuration,
+            client: self.behavior
+        )
+        guard let cacheable else {
             let response = try await self.forward(request, deadline: deadline)
             return self.note(.forwarded(request.method == .GET ? .bypass : .method), on: response)
+        }
+        guard cacheable.directives.onlyIfCached || self.variants.admits(cacheable.variant) else {
+            let response = try await self.forward(request, deadline: deadline)
+            return self.note(.forwarded(.bypass, detail: "new-variant"), on: response, for: cacheable.variant)
         }
         let fetch = ClientFetch(
             request: cacheable,
@@ -131,7 +143,7 @@ public struct CachedHTTPClient: Sendable {
         )
         var lookup = ClientLookup(fetch: fetch, store: self.store, timeout: timeout)
         let (response, status) = try await lookup.answer()
-        return self.note(status, on: response)
+        return self.note(status, on: response, for: cacheable.variant)
     }
 
     /// Sends a request as it is, and invalidates the responses that it may have changed.
@@ -149,18 +161,16 @@ public struct CachedHTTPClient: Sendable {
     private func invalidate(_ addresses: [String]) async {
         for address in Set(addresses) {
             // After an error or a cancellation, the cache repeats the invalidation until the tier has it.
-            guard (try? await self.store.invalidate(tag: Site.tag(of: [address]))) != nil else { continue }
-            // Earlier versions use the URL as the key. Its tag may show a secret, so it is written only beside such a key.
-            if self.audience == .many, (try? await self.store.get(address)) != nil {
-                try? await self.store.invalidate(tag: CacheableClientRequest.formerTag(of: address))
-            }
+            try? await self.store.invalidate(tag: Site.tag(of: [address]))
         }
     }
 
-    private func note(_ status: CacheStatus, on response: HTTPClientResponse) -> HTTPClientResponse {
+    private func note(_ status: CacheStatus, on response: HTTPClientResponse, for variant: RequestVariant? = nil)
+        -> HTTPClientResponse
+    {
         guard let name = self.configuration.statusName else { return response }
         var (response, fields) = (response, HTTPFields())
-        status.add(to: &fields, as: name)
+        status.add(to: &fields, as: name, for: variant)
         for field in fields { response.headers.add(name: field.name.rawName, value: field.value) }
         return response
     }

@@ -34,10 +34,15 @@ public struct CachedHTTPClientConfiguration: Sendable {
     ///
     /// The default is 10 s.
     public var uncacheableTime: Duration = .seconds(10)
-    /// The request headers that contain credentials.
+    /// Further request headers that no response depends on, such as the ID of a request.
     ///
-    /// In a cache of this process, requests with different values never share a response. A shared cache stores no
-    /// responses to requests with such a header. The exception is `Authorization`, if the response is `public`.
+    /// Each value of a header has its own responses, unless the header is listed here, or is one that proxies and tracers
+    /// add by themselves. `Cache-Status` names the others as `split-by`.
+    public var harmlessHeaders: [HTTPField.Name] = []
+
+    /// The request headers with which a request bypasses a shared cache, instead of getting responses of its own.
+    ///
+    /// The exception is `Authorization`, if the response is `public`.
     ///
     /// The default has `Authorization`, `Cookie`, `Proxy-Authorization`, `X-API-Key` and other common names.
     public var credentials: [HTTPField.Name] = Credentials.headers

@@ -3,6 +3,7 @@
 #if Hummingbird
 import HTTPTypes
 import HoldfastHTTP
+import HoldfastSupport
 import Hummingbird
 import NIOCore
 
@@ -10,14 +11,12 @@ import NIOCore
 struct CacheableRequest: Sendable {
     /// The headers that only the handler can answer.
     private static let bypassing: [HTTPField.Name] = [.authorization, .range, .ifMatch, .ifUnmodifiedSince, .upgrade]
-    /// The headers that identify a connection, a browser or a trace, and never a tenant.
-    private static let incidental: Set<String> = [
-        "b3", "cf-connecting-ip", "cf-ray", "connection", "forwarded", "referer", "traceparent", "tracestate",
-        "user-agent", "via", "x-amzn-trace-id", "x-correlation-id", "x-forwarded-for", "x-real-ip", "x-request-id",
-    ]
-
-    /// The key of the response: the host, the path, and a hash of the query items and headers that it depends on.
+    /// The key of the response: a hash of the path, and a hash of all that the response depends on.
     let key: String
+
+    /// The headers in the key.
+    let variant: RequestVariant
+
     /// The request for the handler, without cookies, conditions and query items that the key does not contain.
     let head: HTTPRequest
 
@@ -50,14 +49,15 @@ struct CacheableRequest: Sendable {
         // Clients can ask for a new response, as browsers do on reload. They must not be able to bypass the cache.
         head.headerFields[.cacheControl] = nil
         for name in Validators.conditions { head.headerFields[name] = nil }
-        let variant = Site.parts(
-            of: head.headerFields,
-            and: configuration.headers,
-            includingHost: configuration.separatesHosts
-        )
-        let host = configuration.separatesHosts ? CacheURL.escape((head.authority ?? "").lowercased()) : ""
-        let hash = query.isEmpty && variant.isEmpty ? "" : "?\(Credentials.digest(of: [query] + variant))"
-        self.key = "\(host)\(path)\(hash)"
+        var selecting = head.headerFields
+        var harmless = configuration.harmlessHeaders
+        if !configuration.separatesHosts {
+            harmless += RequestVariant.hostNames
+            selecting[values: .forwarded] = selecting[values: .forwarded].map(Self.withoutHost)
+        }
+        self.variant = RequestVariant(of: selecting, including: configuration.headers, ignoring: harmless)
+        let host = configuration.separatesHosts ? (head.authority ?? "").lowercased() : ""
+        self.key = PageKey.prefix(of: path) + Credentials.digest(of: [host, path, query, self.variant.digest])
         self.head = head
     }
 
@@ -71,10 +71,9 @@ struct CacheableRequest: Sendable {
         return Request(head: head, body: RequestBody(buffer: ByteBuffer()))
     }
 
-    /// The headers in which two requests must agree to share an error, because errors rarely have a `Vary`.
-    var errorVariant: [String] {
-        self.head.headerFields.filter { !Self.incidental.contains($0.name.canonicalName) }
-            .map { "\($0.name.canonicalName):\($0.value)" }.sorted()
+    /// Removes the host from a header `Forwarded`.
+    private static func withoutHost(_ forwarded: String) -> String {
+        forwarded.lowercased().split { ",; ".contains($0) }.filter { !$0.hasPrefix("host=") }.joined(separator: ";")
     }
 
     /// Returns whether a request has cookies that identify a user.

@@ -11,9 +11,9 @@ final class OwnRendering: Sendable {
     var value: Rendering? { self.rendering.withLock { $0 } }
 
     /// Sets the response, and returns the result for the load.
-    func keep(_ rendering: Rendering, for request: CacheableRequest) -> RenderExchange.Answer {
+    func keep(_ rendering: Rendering) -> RenderExchange.Answer {
         self.rendering.withLock { $0 = rendering }
-        return rendering.answer(to: request)
+        return rendering.answer
     }
 }
 #endif

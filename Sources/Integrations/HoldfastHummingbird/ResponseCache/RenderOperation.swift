@@ -142,11 +142,13 @@ struct RenderOperation<Context: RequestContext>: Sendable {
     private func copy(of head: HTTPResponse, body: ByteBuffer, at now: Date) -> StoredResponse {
         var head = head
         head.headerFields[.contentLength] = nil
-        // Not every middleware that compresses a body says that it has read `Accept-Encoding`.
-        if head.headerFields.contains(.contentEncoding),
-            !VaryRule(in: head.headerFields).names.contains("accept-encoding")
-        {
-            head.headerFields[values: .vary].append("Accept-Encoding")
+        // Not every handler that negotiates an encoding or a language says which header it has read.
+        let varying = VaryRule(in: head.headerFields).names
+        for (chosen, asked) in [
+            (HTTPField.Name.contentEncoding, HTTPField.Name.acceptEncoding), (.contentLanguage, .acceptLanguage),
+        ]
+        where head.headerFields.contains(chosen) && !varying.contains(asked.canonicalName) {
+            head.headerFields[values: .vary].append(asked.rawName)
         }
         return StoredResponse(head, body: body, to: self.request.head.headerFields, received: now)
     }

@@ -34,15 +34,14 @@ enum Rendering: Sendable {
         self = response.status.code < 500 ? .refusal(error) : .error(error, isShared: isShared)
     }
 
-    /// Returns the result for the cache and for the requests that wait for this one.
-    func answer(to request: CacheableRequest) -> RenderExchange.Answer {
+    /// The result for the cache and for the requests that wait for this one.
+    var answer: RenderExchange.Answer {
         switch self {
         case .storable(let response, _): .success(CachedResponse(.response(response)))
         case .personal, .refusal: .success(CachedResponse(.uncacheable))
-        case .failure(_, let shared): .failure(HandlerFailure(response: shared, variant: request.errorVariant))
+        case .failure(_, let shared): .failure(HandlerFailure(response: shared, isShared: true))
         case .error(let error, _) where error is CancellationError: .failure(error)
-        case .error(let error, let isShared):
-            .failure(HandlerFailure(error: error, variant: isShared ? request.errorVariant : nil))
+        case .error(let error, let isShared): .failure(HandlerFailure(error: error, isShared: isShared))
         }
     }
 
@@ -61,8 +60,8 @@ struct HandlerFailure: Error, CustomStringConvertible {
     var response: StoredResponse?
     /// The error that the handler threw.
     var error: (any Error)?
-    /// The ``CacheableRequest/errorVariant`` of the requests that may get the response or the error.
-    let variant: [String]?
+    /// Whether the other requests for the same key may get the response or the error.
+    let isShared: Bool
 
     var description: String {
         self.error.map { "\($0)" } ?? "the handler failed\(self.response.map { " with status \($0.status)" } ?? "")"

@@ -37,13 +37,13 @@ public import Hummingbird
 /// `Location` and `Content-Location` on the same host. It uses one of the 32 tags of an entry. Paths share 65,536 tags,
 /// so a change occasionally invalidates an unrelated page.
 ///
-/// **Keys** have the host and the path in clear text, and query items and headers as a hash. They always include
-/// `Origin`, and the host, port, scheme and prefix in `Forwarded` or `X-Forwarded-…`.
+/// **Keys** are hashes of the host, the path, the query and each header that is not known to be harmless; see
+/// ``ResponseCacheConfiguration/harmlessHeaders``. After the first 16 combinations of such headers, a combination is stored
+/// from its second request on.
 ///
 /// **Errors.** With `staleIfError`, an old page replaces thrown errors and statuses from 500 on. A 404 removes the old
-/// page. Without an old page, waiting requests share an error that has no `Set-Cookie`, `private` or `no-store`, if
-/// their headers are equal apart from `User-Agent`, `Referer`, and connection and trace headers. A thrown error is also
-/// used during `errorBackoff`.
+/// page. Without an old page, the waiting requests for the same key share an error that has no `Set-Cookie`, `private` or
+/// `no-store`. A thrown error is also used during `errorBackoff`.
 ///
 /// - A page without an `ETag` gets one from its bytes. Clients that have the page get a 304.
 /// - If the client whose request renders a page disconnects, the waiting requests still get the page.
@@ -58,10 +58,13 @@ public import Hummingbird
 /// | `holdfast;fwd=miss;stored` | the handler rendered the page, and it is stored |
 /// | `holdfast;fwd=miss;collapsed` | another request rendered the page at the same time |
 /// | `holdfast;fwd=miss;detail=set-cookie` | the page is not stored, and why |
+/// | `holdfast;fwd=bypass;detail=new-variant` | no earlier request had these headers, so the page is not stored yet |
+/// | `…;split-by="x-user-id"` | each value of this header has its own page |
 /// | `holdfast;fwd=bypass`, `fwd=method` | the request does not take part in caching |
 public struct ResponseCache<Context: RequestContext>: RouterMiddleware {
     private let store: ResponseStore
     private let configuration: ResponseCacheConfiguration
+    private let variants = VariantFilter()
 
     /// Creates a middleware with a cache in the memory of this process.
     ///
@@ -133,7 +136,7 @@ public struct ResponseCache<Context: RequestContext>: RouterMiddleware {
             return lookup.note(try await self.forward(input, context: context, to: next))
         }
         let operation = RenderOperation(request: request, context: context, configuration: self.configuration)
-        return try await lookup.respond(to: request) { key in
+        return try await lookup.respond(to: request, ifAdmittedBy: self.variants) { key in
             let own = OwnRendering()
             let exchange = RenderExchange(
                 background: background.map { responder in
@@ -141,7 +144,7 @@ public struct ResponseCache<Context: RequestContext>: RouterMiddleware {
                         let rendering = await operation.render(for: load) {
                             try await responder.respond(to: $0, context: $1)
                         }
-                        return own.keep(rendering, for: request)
+                        return own.keep(rendering)
                     }
                 }
             )
@@ -153,7 +156,7 @@ public struct ResponseCache<Context: RequestContext>: RouterMiddleware {
                     question.answer(.failure(CancellationError()))
                     continue
                 }
-                question.answer(own.keep(await operation.render(for: question.load, by: next), for: request))
+                question.answer(own.keep(await operation.render(for: question.load, by: next)))
             }
             let result = await entry
             return LoadedResponse(own: own.value, entry: result)

@@ -23,11 +23,18 @@ public struct ResponseCacheConfiguration: Sendable {
         set { self.listedQueryItems = newValue }
     }
     var listedQueryItems: Set<String>?
-    /// The request headers that all responses depend on, such as `Accept-Language`.
+    /// The usual headers of browsers that all responses depend on, such as `Accept-Language`.
     ///
     /// The cache also distinguishes the headers that a response names in `Vary`. Listing these headers here saves one
     /// load for each combination of their values.
     public var headers: [HTTPField.Name] = []
+
+    /// Further request headers that no response depends on.
+    ///
+    /// Each value of a header has its own responses, unless the header is listed here, or is one that browsers, proxies,
+    /// CDNs and tracers add by themselves. `Cache-Status` names the others as `split-by`.
+    public var harmlessHeaders: [HTTPField.Name] = []
+
     /// Whether responses are stored separately for each host.
     public var separatesHosts = true
     /// The names of the cookies that identify a user, or `nil` for all cookies.
@@ -36,9 +43,9 @@ public struct ResponseCacheConfiguration: Sendable {
     /// your session cookie here. Otherwise browsers that send any cookie, for example for analytics, never get a cached
     /// response.
     public var sessionCookies: Set<String>?
-    /// The request headers that identify a user.
+    /// The request headers with which a request bypasses the cache, instead of getting responses of its own.
     ///
-    /// Requests with such a header are not cached. The default is the list of `CachedHTTPClient`, with `Authorization`,
+    /// The default is the list of `CachedHTTPClient`, with `Authorization`,
     /// `X-API-Key` and others. `Authorization` always counts, and ``sessionCookies`` decides about `Cookie`.
     public var credentials: [HTTPField.Name] = Credentials.headers
     /// The time for which an expired response is kept if the handler gave it an `ETag` or `Last-Modified` header.

@@ -78,15 +78,20 @@ struct ResponseLookup: Sendable {
     ///
     /// - Parameters:
     ///   - request: The value of ``cacheable``.
+    ///   - variants: Decides whether responses for the headers of the request are stored.
     ///   - load: Reads a key from the cache, and calls the handler if the cache needs its response.
     ///   - render: Calls the handler for this request only. Its response is not stored.
     /// - Returns: The response.
     /// - Throws: The error of the handler.
     func respond(
         to request: CacheableRequest,
+        ifAdmittedBy variants: VariantFilter,
         load: (String) async -> LoadedResponse,
         render: () async -> Rendering
     ) async throws -> Response {
+        guard variants.admits(request.variant) else {
+            return try self.respond(with: await render(), reason: .bypass, detail: "new-variant")
+        }
         var key = request.key
         for _ in 0..<Self.maximumKeys {
             switch try await self.find(key, load: load) {
@@ -130,7 +135,7 @@ struct ResponseLookup: Sendable {
                 if let own = loaded.own { return .own(own) }
                 try Task.checkCancellation()
                 if let failure = error as? HandlerFailure {
-                    guard failure.variant == self.cacheable?.errorVariant else { return .nothing() }
+                    guard failure.isShared else { return .nothing() }
                     if let error = failure.error { throw error }
                     return failure.response.map { .stored($0, .forwarded(.miss, isCollapsed: true)) } ?? .nothing()
                 }
@@ -182,7 +187,7 @@ struct ResponseLookup: Sendable {
     func note(_ response: Response, status: CacheStatus? = nil) -> Response {
         guard let name = self.configuration.statusName else { return response }
         var response = response
-        (status ?? self.status).add(to: &response.headers, as: name)
+        (status ?? self.status).add(to: &response.headers, as: name, for: self.cacheable?.variant)
         return response
     }
 }

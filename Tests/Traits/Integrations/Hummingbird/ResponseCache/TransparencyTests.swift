@@ -41,7 +41,7 @@ struct TransparencyTests {
             async let first = client.get("/a", headers: [name: "a"])
             try await eventually { handler.calls == 1 }
             async let second = client.get("/a", headers: [name: "b"])
-            try await eventually { server.pages.statistics().joins == 1 }
+            try await eventually { handler.calls == 2 }
             handler.open()
             let statuses = try await [first.status, second.status]
             #expect(statuses == [.serviceUnavailable, .ok])
