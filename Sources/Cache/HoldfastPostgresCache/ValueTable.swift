@@ -90,7 +90,7 @@ final class ValueTable: DurableTable {
         guard self.state.withLock({ exchange(&$0.nextAttempt, with: .now + Self.interval) }) == nil else { return }
         let warn = self.state.withLock { $0.warn } ?? { StandardErrorLog.shared.log($0, at: .warning) }
         warn(
-            "a crash would end sessions and idempotency keys, which lack their table: \(self.pool.message(for: failure))"
+            "sessions and idempotency keys are refused, because they lack their table: \(self.pool.message(for: failure))"
         )
     }
 

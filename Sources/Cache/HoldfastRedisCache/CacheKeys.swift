@@ -21,6 +21,9 @@ struct CacheKeys: Sendable {
     var index: String { self.shared("g") }
     /// The key of the invalidated tags, sorted by their generations.
     var invalidatedTags: String { self.shared("q") }
+
+    /// The key that tells whether a snapshot has the last change of the sessions; see ``RestoreCheck``.
+    var checkpoint: String { self.shared("r") }
     private let prefix: String
     /// The namespace with its escapes.
     private let namespace: String

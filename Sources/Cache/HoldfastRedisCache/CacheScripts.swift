@@ -49,6 +49,9 @@ package enum CacheScripts {
     static let trim = RedisScript(common + generations + text(PackageResources.trim_lua), keys: 5, arguments: 2)
     static let append = RedisScript(text(PackageResources.append_lua), keys: 1, arguments: 7)
 
+    /// Decides whether a restart has lost a change of sessions, and records a change.
+    static let restore = RedisScript(common + text(PackageResources.restore_lua), keys: 1, arguments: 9)
+
     private static func text(_ file: [UInt8]) -> String { String(decoding: file, as: UTF8.self) }
 }
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCache
+import HoldfastCore
 import HoldfastRedisClient
 
 extension RedisCacheTier: RestartableTier {
@@ -26,6 +27,28 @@ extension RedisCacheTier: MeasuredTier {
         case .nothing: nil
         case .forever: .forever
         case .ends(let left): .ends(left)
+        }
+    }
+
+    /// Asks the masters of the keys each time, because their policy can change while they run.
+    package func requireNoEviction(of keys: [String], in namespace: String) async throws {
+        let names = self.keys(namespace)
+        let slots = keys.prefix(self.isCluster ? keys.count : 1).map { RedisSlot(of: names.entry($0)) }
+        let policies = try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
+            try await self.client.atOnce(slots) { slot throws(LockError) in try await self.evictionPolicy(at: slot) }
+        }
+        for policy in policies where policy != "noeviction" {
+            let cause = policy.map { "Redis can evict them (maxmemory-policy \($0))" }
+            throw CacheError.evictsRecords(because: cause ?? "Redis does not say whether it evicts keys")
+        }
+    }
+
+    private func evictionPolicy(at slot: RedisSlot) async throws(LockError) -> String? {
+        do throws(LockError) {
+            let info = try await self.client.run(["INFO", "memory"], on: .slot(slot))
+            return ServerInfo(info.text ?? "")["maxmemory_policy"]
+        } catch  where error.isLastingRefusal {
+            return nil
         }
     }
 }

@@ -42,14 +42,12 @@ extension RedisCacheTier {
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
             var found = try await self.fetchOrClaim(keys, names: names, for: purpose)
             var claims = found.claims
-            // Other users of the tier, such as a store of sessions, cannot load their values again, and keep them.
-            let isCache = purpose != .storage && purpose != .lastingStorage
-            var minimum =
-                isCache ? try await self.losses.minimum(in: namespace, checking: [names.generations] + entries) : 0
+            let isCache = purpose != .storage && !purpose.isLasting
+            var minimum = try await self.minimum(in: namespace, for: purpose, checking: [names.generations] + entries)
             if !found.record.lasts(from: found.time) || found.record.minimum < minimum {
                 // The error of a plain command names a missing permission, which that of a script does not.
                 for value in found.values { _ = try Self.bytes(value) }
-                let ttl = purpose == .lastingStorage ? TierReadPurpose.longestStorage + CacheLimits.markLife : .zero
+                let ttl = purpose.isLasting ? TierReadPurpose.longestStorage + CacheLimits.markLife : .zero
                 let reply = try await self.client.run(
                     CacheScripts.epoch,
                     keys: [names.generations, names.index],
@@ -62,16 +60,27 @@ extension RedisCacheTier {
                 claims.merge(found.claims) { $1 }
                 found.record = try Self.generationRecord(reply)
             }
-            if isCache {
-                self.losses.learn(minimum: found.record.minimum, in: namespace)
-                minimum = max(minimum, found.record.minimum)
-            }
+            if isCache { self.losses.learn(minimum: found.record.minimum, in: namespace) }
+            if purpose == .lastingStorage { self.restores.learn(minimum: found.record.minimum, in: namespace) }
+            if isCache || purpose == .lastingStorage { minimum = max(minimum, found.record.minimum) }
             if purpose.reservation != nil { await self.locateClaims() }
             if purpose != .inspection { self.remember(found.record.marks.current, of: names, isCache: isCache) }
             let values = try await self.entries(in: found, at: entries, for: purpose, minimum: minimum)
             var reading = found.record.reading(values, minimum: minimum)
             reading.claims = claims
             return reading
+        }
+    }
+
+    /// Returns the version below which a master may have lost a change of what is read.
+    private func minimum(in namespace: String, for purpose: TierReadPurpose, checking keys: [String])
+        async throws(LockError) -> UInt64
+    {
+        switch purpose {
+        // These cannot be loaded again, and are better old than gone.
+        case .storage, .records: 0
+        case .lastingStorage: try await self.restores.minimum(in: namespace, checking: keys)
+        default: try await self.losses.minimum(in: namespace, checking: keys)
         }
     }
 

@@ -142,6 +142,7 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
     /// Whether a load has found that one script can reach all keys, which it cannot behind some proxies.
     private let hasAllKeys = Atomic(false)
     let losses: LossDetector
+    let restores: RestoreCheck
     /// When this tier has changed the keys of entries and generations, which a replica must have.
     let changes = RecentChanges()
 
@@ -197,6 +198,7 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
         self.prefix = prefix
         self.keepsLoadLocks = keepsLoadLocks ?? true
         self.losses = LossDetector(connection, prefix: prefix)
+        self.restores = RestoreCheck(connection, prefix: prefix, losses: self.losses)
     }
 
     /// Creates a tier with its own connections, and keys as for ``init(_:)``, without connecting yet.
@@ -279,7 +281,8 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
     {
         let names = self.keys(namespace)
         let key = names.entry(write.key)
-        var minimum = write.purpose == .storage ? 0 : self.losses.minimum(in: namespace)
+        var minimum =
+            write.purpose == .storage ? self.restores.minimum(in: namespace) : self.losses.minimum(in: namespace)
         if case .version(let seen) = write.condition, seen > 0, write.purpose != .storage {
             // The master may have lost a removal that came after the writer's read.
             minimum = try await self.losses.minimum(in: namespace, checking: [key])
@@ -324,6 +327,10 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
         let isAwaited = endsClaim && (answer.isRepeat || answer.reply.elements?.last == .integer(1))
         let reply = ClaimedWriteReply(result, isAwaited: isAwaited)
         self.note(step, version: version, by: answer)
+        // A session that is lost has ended, so its creation needs no checkpoint.
+        if write.purpose == .storage, write.condition != .version(0) {
+            try await self.restores.record(version, in: namespace, by: answer)
+        }
         guard !step.isExpendable, write.purpose != .queuedChange else { return reply }
         if answer.reply.elements?.first == .integer(0), self.connection.configuration.replicas > 0 {
             // The first copy of the call took effect, but its reply was lost, and with it the confirmations.
@@ -356,7 +363,9 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
                     encoder.part(ttl)
                     window.encode(&encoder)
                 }
-                if let version = answer.reply.version { self.note(step, version: version, by: answer) }
+                guard let version = answer.reply.version else { return answer }
+                self.note(step, version: version, by: answer)
+                try await self.restores.record(version, in: namespace, by: answer)
                 return answer
             }
             let versions = answers.compactMap(\.reply.version)
@@ -421,6 +430,7 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
             let generations = answer.reply.elements?.compactMap(\.version) ?? []
             guard generations.count == steps.count else { throw CacheFailure.unreadable }
             for (step, generation) in zip(steps, generations) { self.note(step, version: generation, by: answer) }
+            try await self.restores.record(generations.max() ?? 0, in: namespace, by: answer)
             try self.requireConfirmations(of: [answer])
             return generations
         }

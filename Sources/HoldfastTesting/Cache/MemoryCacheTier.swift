@@ -33,6 +33,9 @@ public final class MemoryCacheTier: CacheTier {
     /// The name of the tier in messages.
     public let name: String
     package let tier: MemoryTier
+
+    /// It evicts only what a test tells it to, so it takes the records of idempotency keys.
+    public var traits: TierTraits { TierTraits(server: self) { $0.neverEvicts = true } }
     private let gate: FaultGate
     private let calls = Mutex(Counts())
 

@@ -145,7 +145,7 @@ extension LockService {
     ///
     /// They know nothing of the type of the result, because generic asynchronous code would cost more than the lock.
     @usableFromInline
-    func hold(_ leases: [Lease], work: @escaping @Sendable () async throws -> Void) async throws {
+    package func hold(_ leases: [Lease], work: @escaping @Sendable () async throws -> Void) async throws {
         var context = OwnerContext.current
         for lease in leases { context = OwnerContext(core: lease.core, engine: self.engine, outer: context) }
         var failure: (any Error)?

@@ -85,14 +85,48 @@ package struct KeyContract: Sendable {
         #expect(huge.status == 413 && huge.body.contains("Idempotency-Key"))
     }
 
+    /// Of five unfinished uploads of 15 MiB, at most three are kept, and a payment passes beside them.
+    package func exceedBudget() async throws {
+        let size = 15 << 20
+        let uploads = (0..<5).map { _ in AsyncStream<ByteBuffer>.makeStream() }
+        let statuses = try await withThrowingTaskGroup(of: UInt.self) { group in
+            for (number, upload) in uploads.enumerated() {
+                group.addTask { try await self.status(ofUpload: upload.stream, size: size, key: "parked-\(number)") }
+                upload.continuation.yield(ByteBuffer(repeating: 1, count: size - 1))
+            }
+            var statuses = [try await group.next(), try await group.next()]
+            #expect(try await self.post([1], as: .length, to: "default", key: "small").status == 201)
+            for upload in uploads { upload.continuation.yield(ByteBuffer(repeating: 1, count: 1)) }
+            for try await status in group { statuses.append(status) }
+            return statuses
+        }
+        #expect(statuses.prefix(2) == [503, 503] && statuses.contains(201))
+        let body = [UInt8](repeating: 1, count: size)
+        #expect(try await self.post(body, as: .length, to: "stream", key: "afterwards").status == 201)
+    }
+
+    /// Returns the status as soon as it arrives, which an HTTP client does not before the end of its upload.
+    private func status(ofUpload chunks: AsyncStream<ByteBuffer>, size: Int, key: String) async throws -> UInt {
+        try await self.connect().executeThenClose { replies, upload in
+            let head =
+                "POST /stream HTTP/1.1\r\nHost: shop\r\nIdempotency-Key: \(key)\r\nContent-Length: \(size)\r\n\r\n"
+            try await upload.write(ByteBuffer(string: head))
+            async let _ = upload.write(contentsOf: chunks)
+            let reply = try await replies.first { _ in true }.map { String(buffer: $0) } ?? ""
+            return UInt(reply.dropFirst("HTTP/1.1 ".count).prefix(3)) ?? 0
+        }
+    }
+
+    private func connect() async throws -> NIOAsyncChannel<ByteBuffer, ByteBuffer> {
+        try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+            .connect(host: "localhost", port: self.port) { channel in
+                channel.eventLoop.makeCompletedFuture { try NIOAsyncChannel(wrappingChannelSynchronously: channel) }
+            }
+    }
+
     /// A caller whom the application does not know is refused before the end of its upload.
     package func refuseStranger() async throws {
-        let channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-            .connect(host: "localhost", port: self.port) { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    try NIOAsyncChannel<ByteBuffer, ByteBuffer>(wrappingChannelSynchronously: channel)
-                }
-            }
+        let channel = try await self.connect()
         try await channel.executeThenClose { replies, upload in
             let head = "POST /large HTTP/1.1\r\nHost: shop\r\nStranger: yes\r\nIdempotency-Key: a\r\n"
             try await upload.write(ByteBuffer(string: head + "Content-Length: 1000000\r\n\r\nthe beginning"))

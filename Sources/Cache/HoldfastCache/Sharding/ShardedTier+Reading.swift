@@ -81,7 +81,7 @@ extension ShardedTier {
             readings.merge(await self.callAll(others, ask)) { $1 }
         }
         generations.current = max(generations.current, known.current)
-        if purpose == .lastingStorage {
+        if purpose.isLasting {
             // A value that cannot be loaded again is never absent because its shard is down, or removed because it is old.
             for reading in readings.values { _ = try reading.get() }
             generations.all = max(generations.all, exchange(&known.start, with: 0))

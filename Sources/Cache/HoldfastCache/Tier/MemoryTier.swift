@@ -355,6 +355,7 @@ extension MemoryTier: TagTrimmingTier {
     package var traits: TierTraits {
         TierTraits(server: self) { server in
             server.isInProcess = true
+            server.neverEvicts = true
             server.trimmer = self
         }
     }

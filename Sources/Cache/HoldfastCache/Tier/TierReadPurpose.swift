@@ -5,7 +5,7 @@
 /// A tier that forwards calls passes it on; see ``CacheTier/read(_:in:for:)``.
 public struct TierReadPurpose: Sendable, Hashable {
     private enum Kind: Hashable {
-        case storage, lastingStorage, lookup, confirmation, inspection, versions
+        case storage, lastingStorage, records, lookup, confirmation, inspection, versions
         case load(timeout: Duration)
     }
 
@@ -20,7 +20,12 @@ public struct TierReadPurpose: Sendable, Hashable {
     /// A caller that is no cache reads a value that it cannot load again.
     package static let storage = TierReadPurpose(kind: .storage)
     /// The same for values that can outlive all entries of caches, such as sessions, so generations must last as long.
+    ///
+    /// They end if the server may have lost a removal.
     package static let lastingStorage = TierReadPurpose(kind: .lastingStorage)
+
+    /// The same for records of effects, such as payments, which stay whatever else the server has lost.
+    package static let records = TierReadPurpose(kind: .records)
     /// The longest TTL of such a value: ten years.
     package static let longestStorage: Duration = .seconds(10 * 365 * 24 * 60 * 60)
     /// A cache reads, and no load follows.
@@ -44,6 +49,9 @@ public struct TierReadPurpose: Sendable, Hashable {
     ///
     /// Without it, the tier behind that one would not reserve keys for loads, and could bring removed values back.
     @TaskLocal fileprivate static var forwarded = TierReadPurpose.storage
+
+    /// Whether the values can outlive all entries of caches.
+    package var isLasting: Bool { self.kind == .lastingStorage || self.kind == .records }
 
     /// The timeout of the load that follows; `nil` if none does.
     package var loadTimeout: Duration? { if case .load(let timeout) = self.kind { timeout } else { nil } }

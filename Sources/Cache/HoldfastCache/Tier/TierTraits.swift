@@ -22,6 +22,8 @@ public struct TierTraits: Sendable {
         package var hasForeignKeys = false
         /// Whether it is the memory of this process.
         package var isInProcess = false
+        /// Whether it keeps each entry until that expires, whatever its settings are.
+        package var neverEvicts = false
     }
 
     /// The tiers that keep the entries: all shards, and the primary of a fallback tier.

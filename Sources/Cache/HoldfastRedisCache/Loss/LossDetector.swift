@@ -97,11 +97,26 @@ final class LossDetector: Sendable {
 
     /// Returns the minimum of a namespace, after a check of new connections to the masters of some keys.
     func minimum(in namespace: String, checking keys: [String]) async throws(LockError) -> UInt64 {
+        try await self.checkMasters(of: keys)
+        return self.minimum(in: namespace)
+    }
+
+    /// Returns the latest start of a master from a snapshot, or 0, after the same check.
+    func restoredAt(checking keys: [String]) async throws(LockError) -> UInt64 {
+        try await self.checkMasters(of: keys)
+        return self.state.withLock { $0.restoredAt }
+    }
+
+    /// Returns the minimum after a lost change, until it is stored; otherwise 0.
+    func unreportedMinimum(in namespace: String) -> UInt64 {
+        self.state.withLock { $0.unreported.contains(Array(namespace.utf8)) } ? self.minimum(in: namespace) : 0
+    }
+
+    private func checkMasters(of keys: [String]) async throws(LockError) {
         for master in self.masters(of: keys) {
             // A check that is in flight may have begun on an earlier connection.
             for _ in 0..<2 where !self.state.withLock({ $0[master].isTrusted }) { try await self.check(master) }
         }
-        return self.minimum(in: namespace)
     }
 
     /// Returns the minimum of a namespace as far as it is known; 0 if nothing was lost.
@@ -183,15 +198,21 @@ final class LossDetector: Sendable {
         }
     }
 
-    /// Stores the minimum of a namespace, and tells the processes that may have read a lost entry meanwhile.
-    private func report(_ name: Namespace) async throws(LockError) {
-        let namespace = String(decoding: name, as: UTF8.self)
-        let (names, minimum) = (CacheKeys(prefix: self.prefix, namespace: namespace), self.minimum(in: namespace))
+    /// Stores a minimum with the generations of a namespace.
+    func store(minimum: UInt64, in namespace: String) async throws(LockError) {
+        let names = CacheKeys(prefix: self.prefix, namespace: namespace)
         _ = try await self.client.run(
             CacheScripts.epoch,
             keys: [names.generations, names.index],
             arguments: ["write", String(minimum)]
         )
+    }
+
+    /// Stores the minimum of a namespace, and tells the processes that may have read a lost entry meanwhile.
+    private func report(_ name: Namespace) async throws(LockError) {
+        let namespace = String(decoding: name, as: UTF8.self)
+        let minimum = self.minimum(in: namespace)
+        try await self.store(minimum: minimum, in: namespace)
         var message = BusMessage(
             origin: .random(in: 1 ... .max),
             sequence: 1,

@@ -22,10 +22,11 @@ import NIOCore
 /// | the key of a request that was handled | the stored response, with `Idempotent-Replayed: true` |
 /// | the key of a request that is being handled, in any process | 409 with `Retry-After` |
 /// | a key that was used with another method, path or body | 422 |
+/// | the key of a request that a crash or a cancellation has interrupted | 409 without `Retry-After` |
 ///
-/// On PostgreSQL, `request.fenceAndComplete(with:_:)` stores the response in the handler's transaction, so that the
-/// request takes effect exactly once. Otherwise the response is stored after the handler, and a crash in between lets a
-/// repeat run it again. A store that takes no writes refuses the request before its handler.
+/// On PostgreSQL, `request.fenceAndComplete(with:_:)` stores the response in the handler's transaction, so that a repeat
+/// gets the response or runs the handler, whatever happens after that call. Otherwise the response is stored after the
+/// handler. A store that takes no writes, or may evict the record, refuses the request before its handler.
 ///
 /// The names of locks and records contain a hash of the client's ID and its key. Records with the plain names of earlier
 /// versions are read too. A stored response that cannot be decoded gives 500, and the handler does not run.
@@ -106,14 +107,17 @@ public struct IdempotencyKey<Context: RequestContext>: RouterMiddleware {
         next: @concurrent (Request, Context) async throws -> Response
     ) async throws -> Response {
         try await NextResponder.lend(next) { next in
-            let exchange = Exchange(
-                request: request,
-                context: context,
-                next: next,
-                findClient: self.client,
-                findFingerprint: self.fingerprint
-            )
-            return try await HTTPError.converting { try await self.idempotency.respond(to: exchange) }
+            try await Upload.withShare(of: self.idempotency.uploads) { share in
+                let exchange = Exchange(
+                    request: request,
+                    context: context,
+                    next: next,
+                    upload: share,
+                    findClient: self.client,
+                    findFingerprint: self.fingerprint
+                )
+                return try await self.idempotency.respond(to: exchange)
+            }
         }
     }
 }
@@ -123,6 +127,7 @@ private struct Exchange<Context: RequestContext>: WebExchange {
     var request: Request
     let context: Context
     let next: NextResponder<Context>
+    let upload: UploadShare
     let findClient: IdempotencyKey<Context>.Client
     let findFingerprint: IdempotencyKey<Context>.Fingerprint?
 
@@ -136,7 +141,10 @@ private struct Exchange<Context: RequestContext>: WebExchange {
     var logger: Logger { self.context.logger }
 
     mutating func collectBody(upTo limit: Int) async throws -> ByteBuffer? {
-        do { return try await self.request.collectBody(upTo: limit) } catch is NIOTooManyBytesError { return nil }
+        var chunks = self.request.body.makeAsyncIterator()
+        let body = try await self.upload.read(upTo: limit) { try await chunks.next(isolation: #isolation) }
+        self.request.body = RequestBody(buffer: body)
+        return body.readableBytes <= limit ? body : nil
     }
 
     func client() throws -> String { try self.findClient(self.request, self.context) }
@@ -183,8 +191,8 @@ private struct OtherDriver: ResponseStorage {
         try await self.driver.get(key: key, as: type)
     }
 
-    func set<Object: Codable & Sendable>(key: String, value: Object, expires: Duration?) async throws {
-        try await self.driver.set(key: key, value: value, expires: expires)
+    func discard<Object: Codable & Sendable & Equatable>(_ value: Object, for key: String) async throws {
+        if try await self.get(key: key, as: Object.self) == value { try await self.driver.remove(key: key) }
     }
 
     func create<Object: Codable & Sendable>(key: String, value: Object, expires: Duration?) async throws -> Bool {

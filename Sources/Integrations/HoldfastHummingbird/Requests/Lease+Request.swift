@@ -29,8 +29,8 @@ extension Lease {
     }
 
     /// Runs a handler with further leases of its request, and with the one that counts as ``ofRequest``.
-    static func adding(_ leases: [Lease], as main: Lease?, to handler: () async throws -> Response) async rethrows
-        -> Response
+    static func adding<Result>(_ leases: [Lease], as main: Lease?, to handler: () async throws -> Result) async rethrows
+        -> Result
     {
         try await Self.$ofRequest.withValue(main) {
             try await Self.$allOfRequest.withValue(Self.allOfRequest + leases) { try await handler() }

@@ -19,7 +19,8 @@ public import Hummingbird
 /// choice, with `Retry-After`. If the lease is lost, the handler is cancelled before another process can acquire the
 /// lock, and the client gets status 503. `Lease.ofRequest` provides the lease and its fencing token.
 ///
-/// The lock is released when the handler returns its response. The body of a streamed response is written after that.
+/// The lock is released when the handler has returned, and the code that writes the body of its response has ended. A
+/// client that reads nothing of a stream for the time of the lease loses its connection.
 ///
 /// The body of the request is read before the lock, up to `maxUploadSize`. The handler reads the rest of a larger one, and
 /// gets status 408 if the client sends nothing for the time of the lease.
@@ -77,14 +78,22 @@ public struct RequestLock<Context: RequestContext>: RouterMiddleware {
     ) async throws -> Response {
         guard let name = try self.name(request, context) else { return try await next(request, context) }
         let stall = self.options.lease ?? self.requests.locks.defaultLease
-        let request = try await Upload.awaitBody(of: request, upTo: context.maxUploadSize, stallingAtMost: stall)
         return try await NextResponder.lend(next) { next in
-            try await HTTPError.converting {
-                try await self.requests.respond(under: name, mode: self.mode, options: self.options) { lease in
-                    try await Lease.adding([lease], as: lease) {
-                        try await Upload.$isAwaited.withValue(true) {
+            try await Upload.withShare(of: .shared) { share in
+                let limit = context.maxUploadSize
+                let request = try await Upload.awaitBody(of: request, upTo: limit, stallingAtMost: stall, within: share)
+                return try await self.requests.respond(under: name, mode: self.mode, options: self.options) { lease in
+                    defer { if Task.isCancelled { KeyState.current?.noteInterruption() } }
+                    return try await Lease.adding([lease], as: lease) {
+                        let response = try await Upload.$isAwaited.withValue(true) {
                             try await next.respond(to: request, context: context)
                         }
+                        return try await LockedBody.finish(
+                            response,
+                            under: lease,
+                            of: self.requests.locks,
+                            stall: stall
+                        )
                     }
                 }
             }

@@ -18,15 +18,16 @@ public import Hummingbird
 ///
 /// Guarantees:
 ///
-/// - A value is as durable as the server. With a `PostgresCacheTier` or a `FileCacheTier`, it is in a table that is
-///   flushed to disk and never evicted. A key without a row takes another round trip, to the tier. A tier that wraps them
-///   has no table, so do not use it beside them. The driver of a service with a Redlock keeps a value on all servers, and
-///   needs a majority. The first write to a Redis that evicts keys logs a warning.
+/// - With a `PostgresCacheTier` or a `FileCacheTier`, a value is in a table that is flushed to disk and never evicted. A key
+///   without a row takes another round trip, to the tier. Without that table, as behind a tier that wraps them, values
+///   are refused. The driver of a service with a Redlock keeps a value on all servers, and needs a majority.
+/// - If Redis may have lost a removal, all values end but the records of ``IdempotencyKey``. Changing or removing a value
+///   takes another round trip there.
 /// - If several tasks or processes call ``create(key:value:expires:)`` for the same key, only one call succeeds. The
 ///   others throw `PersistError.duplicate`. The key can be created again when its value has expired or was removed.
 /// - ``set(key:value:expires:)`` without `expires` keeps the expiration time of the current value.
 /// - ``set(key:value:expires:)`` does not restore a removed value without `expires`, and never a removed session
-///   (``sessionPrefix``). `create` can use the key again.
+///   (``sessionPrefix``). Without `expires`, it does not restore an expired session either. `create` can use the key again.
 /// - If several tasks or processes call ``take(key:as:)`` for the same key, only one of them gets the value.
 ///
 /// A new value is stored under a hash of its key. A value that Holdfast 0.1 has stored under the plain key stays there
@@ -40,7 +41,7 @@ public import Hummingbird
 ///
 /// After a removal, `set` throws `conflict` until the value would have expired, for at least 10 minutes and at most 30
 /// days. After `removeAll`, it does so for 10 minutes from the first attempt, or with a table until the value would have
-/// expired. An expired value is not protected. The response to a refused session deletes its cookie.
+/// expired. The response to a refused session deletes its cookie.
 ///
 /// Values are JSON of at most 8 MiB, and keys have at most 1,024 bytes. A value without an expiration time is kept for
 /// ten years. Reading a value as another type returns `nil`. A `FallbackTier` is refused.
@@ -125,10 +126,10 @@ public struct HoldfastPersistDriver: PersistDriver {
     ///   - key: The key, with at most `CacheLimits.maximumKey` bytes.
     ///   - value: The value, with at most `CacheLimits.largestValue` bytes as JSON.
     ///   - expires: The time after which the value expires. If it is `nil`, the value keeps the expiration time of the
-    ///     current one, or expires after ``longestLife`` if the key has no value.
+    ///     current one. A new value that is no session then expires after ``longestLife``.
     /// - Throws: `CacheError` with code `conflict` if the value was removed before the call, and it is a session or
-    ///   `expires` is `nil`; `CacheError` if the tier fails or a limit is exceeded; or `EncodingError`. A session
-    ///   is saved after its handler, so the response to such an error has no `Retry-After`.
+    ///   `expires` is `nil`, and for a missing session without `expires`; `CacheError` if the tier fails or a limit is
+    ///   exceeded; or `EncodingError`. A session is saved after its handler, so the response to such an error has no `Retry-After`.
     public func set<Object: Codable & Sendable>(key: String, value: Object, expires: Duration?) async throws {
         try await self.values.set(key: key, value: value, expires: expires)
     }
@@ -196,7 +197,8 @@ public struct HoldfastPersistDriver: PersistDriver {
 
     /// Removes all values for all processes, for example to end all sessions after a leak.
     ///
-    /// The call takes one round trip for any number of values, and with a table two more for each 512.
+    /// The records of ``IdempotencyKey`` stay. The call takes three round trips for any number of values, and with a table
+    /// two more for each 64.
     ///
     /// The command `holdfast cache invalidate` is no replacement: it does not reach a table, and its effect can end after
     /// 31 days.

@@ -165,6 +165,7 @@ extension Database {
         work: (any Database) async throws -> some AsyncResponseEncodable
     ) async throws -> Response {
         let state = request.keyState
+        await state?.prepareCommit()
         var hasCompleted = false
         do {
             return try await TransactionOperation.run(on: self, at: isolation, needing: state?.leases ?? []) {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Vapor
+import HoldfastWeb
 import NIOConcurrencyHelpers
 import NIOCore
 import Vapor
@@ -41,16 +42,32 @@ struct BodyStream: Sendable {
         )
     }
 
+    /// Makes the stream the request's collected body, within its share of the memory for uploads.
+    ///
+    /// - Returns: The body; `nil` if it exceeds the limit.
+    func collect(upTo limit: Int, within share: UploadShare) async throws -> ByteBuffer? {
+        var chunks = self.request.body.makeAsyncIterator()
+        let body = try await share.read(upTo: limit) { try await chunks.next(isolation: #isolation) }
+        guard body.readableBytes <= limit else { return nil }
+        return try await self.streaming({ body }) { try await self.request.body.collect(max: nil).get() }
+    }
+
     /// Calls a handler while the collected body is a stream again.
     ///
     /// Only the stream refers to the collected body then, so it is freed when the route has read its own copy.
     func rewound(for handler: () async throws -> Response) async throws -> Response {
+        try await self.streaming({ self.request.body.data }, to: handler)
+    }
+
+    private func streaming<Result>(_ body: @escaping @Sendable () -> ByteBuffer?, to reader: () async throws -> Result)
+        async throws -> Result
+    {
         let eventLoop = self.request.eventLoop
         let isRead = eventLoop.makePromise(of: Void.self)
-        // The handler need not read the body.
+        // A handler need not read the body.
         defer { isRead.succeed(()) }
         try await eventLoop.submit {
-            guard let body = self.request.body.data else { return }
+            guard let body = body() else { return }
             self.restore()
             // Only an end makes the stream forget its last reader.
             self.request.body.drain { _ in eventLoop.makeSucceededVoidFuture() }
@@ -58,7 +75,7 @@ struct BodyStream: Sendable {
             self.writer.write(.buffer(body), promise: isRead)
             isRead.futureResult.whenComplete { _ in self.writer.write(.end, promise: nil) }
         }.get()
-        return try await handler()
+        return try await reader()
     }
 }
 

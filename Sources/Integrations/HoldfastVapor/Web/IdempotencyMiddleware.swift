@@ -17,7 +17,7 @@ public import Vapor
 /// ```
 ///
 /// The responses are those of Hummingbird's `IdempotencyKey`. Without `transaction(completing:)`, a response is stored
-/// after the handler, and a crash in between lets a repeat run it again.
+/// after the handler, and after a crash in between, a repeat gets 409 because the outcome is unknown.
 ///
 /// The client is named first. Then the whole body is read before the lock, up to `IdempotencyOptions.maximumBody`; the
 /// limit of the route applies afterwards.
@@ -75,18 +75,25 @@ public struct IdempotencyMiddleware: AsyncMiddleware {
     /// Handles a request, or returns the stored response to an earlier one.
     @concurrent
     public func respond(to request: Request, chainingTo next: any AsyncResponder) async throws -> Response {
-        let exchange = Exchange(
-            request: request,
-            next: next,
-            findClient: self.client,
-            findFingerprint: self.fingerprint
-        )
-        return try await self.idempotency.respond(to: exchange)
+        let outer = request.storage[Request.UploadKey.self]
+        defer { request.storage[Request.UploadKey.self] = outer }
+        return try await self.idempotency.uploads.withShare(or: outer) { share in
+            request.storage[Request.UploadKey.self] = share
+            let exchange = Exchange(
+                request: request,
+                next: next,
+                upload: share,
+                findClient: self.client,
+                findFingerprint: self.fingerprint
+            )
+            return try await self.idempotency.respond(to: exchange)
+        }
     }
 }
 
 extension Request {
     fileprivate struct KeyStateKey: StorageKey { typealias Value = KeyState }
+    fileprivate struct UploadKey: StorageKey { typealias Value = UploadShare }
 
     /// Vapor runs a handler in another task than its middleware, so this is no task-local value.
     var keyState: KeyState? { self.storage[KeyStateKey.self] }
@@ -103,6 +110,7 @@ private struct Exchange: WebExchange {
 
     let request: Request
     let next: any AsyncResponder
+    let upload: UploadShare
     let findClient: @Sendable (Request) throws -> String
     let findFingerprint: (@Sendable (Request) async throws -> String)?
     /// The stream from which the body was collected.
@@ -119,6 +127,7 @@ private struct Exchange: WebExchange {
 
     mutating func collectBody(upTo limit: Int) async throws -> ByteBuffer? {
         self.stream = BodyStream(of: self.request)
+        if let stream = self.stream { return try await stream.collect(upTo: limit, within: self.upload) }
         do {
             // Vapor refuses a stream that reaches its limit, and no body that has arrived in one piece.
             let body = try await self.request.body.collect(max: limit == .max ? nil : limit + 1).get() ?? ByteBuffer()

@@ -18,12 +18,15 @@ package struct Idempotency: Sendable {
         self.store = store
         self.options = options
         self.locks = locks
-        if var values = store as? ValueStore, values.usesPlainNames || options.keepsPlainNames {
-            values.usesPlainNames = true
-            self.options.keepsPlainNames = true
-            self.store = values
-        }
+        guard var values = store as? ValueStore else { return }
+        values.storage.holdsRecords = true
+        values.usesPlainNames = values.usesPlainNames || options.keepsPlainNames
+        self.options.keepsPlainNames = values.usesPlainNames
+        self.store = values
     }
+
+    /// The memory for the bodies of requests.
+    package var uploads: UploadBudget { self.options.uploads }
 
     /// Handles a request, or returns the stored response to an earlier one.
     ///

@@ -23,15 +23,16 @@ public struct IdempotencyOptions: Sendable {
     /// The maximum size in bytes of the body of a request with a key, which is read into memory before the lock.
     ///
     /// A larger request gets status 413. For `nil`, it is 16 MiB, or the framework's default limit if that is higher. The
-    /// limit of a route applies too, but only after the body has been read.
+    /// limit of a route applies too, but only after the body has been read. All uploads of a process share a budget of
+    /// memory, beyond which a request gets status 503.
     public var maximumBody: Int?
     /// The lease of the lock that a request holds, or `nil` for the lease of the lock service.
     ///
-    /// If a process crashes while it handles a request, repeated requests get status 409 until the lease expires.
+    /// If a process crashes while it handles a request, repeated requests are asked to wait until the lease expires.
     public var lease: Duration?
     /// How long a response is held back while the store fails to keep it.
     ///
-    /// The request keeps its lock meanwhile. If the response is not stored by then, a repeated request is handled again.
+    /// The request keeps its lock meanwhile. If the response is not stored by then, repeated requests get status 409.
     public var storeRetryTime: Duration = .seconds(10)
     /// Whether the names of locks and records contain the client's ID and its key as text instead of a hash.
     ///
@@ -42,6 +43,9 @@ public struct IdempotencyOptions: Sendable {
         set { self.keepsPlainNames = newValue }
     }
     package var keepsPlainNames = false
+
+    /// The memory for bodies; tests have their own.
+    package var uploads = UploadBudget.shared
     /// Returns whether a response with a status is final, so that repeated requests get the same response.
     ///
     /// By default, all statuses below 500 are final, except those that ask the client to log in, to wait or to try

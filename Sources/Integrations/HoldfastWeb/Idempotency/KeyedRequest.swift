@@ -6,12 +6,18 @@ import Holdfast
 import HoldfastCache
 import HoldfastCore
 import HoldfastHTTP
+import Logging
 import NIOCore
 import Synchronization
 
-/// Handles one request with an idempotency key: takes its lock, records its beginning, runs it, and stores its response.
+/// Handles one request with an idempotency key: takes its lock, records the attempt, runs it, and stores its response.
 final class KeyedRequest<Exchange: WebExchange>: Sendable {
     typealias Response = Exchange.Response
+
+    /// The pauses and the number of the tries to withdraw an attempt after its request has ended: about an hour.
+    private static var lateWithdrawals: (pauses: RetrySchedule, attempts: Int) {
+        (RetrySchedule(base: .milliseconds(200), cap: .seconds(1)), 7200)
+    }
 
     private let exchange: Exchange
     private let record: IdempotencyRecord
@@ -21,10 +27,9 @@ final class KeyedRequest<Exchange: WebExchange>: Sendable {
     private var options: IdempotencyOptions { self.record.options }
 
     init(_ exchange: Exchange, record: IdempotencyRecord, locks: LockService) {
-        let busy = Rejection.busy(.conflict, message: "a request with this Idempotency-Key is being handled")
         self.exchange = exchange
         self.record = record
-        self.requests = LockedRequests(locks: locks, busy: busy)
+        self.requests = LockedRequests(locks: locks, busy: .keyInUse)
     }
 
     func respond() async throws -> Response {
@@ -61,16 +66,25 @@ final class KeyedRequest<Exchange: WebExchange>: Sendable {
 
     private func respond(holding leases: [Lease]) async throws -> Response {
         self.hasLocked.store(true, ordering: .relaxed)
-        switch try await self.record.begin() as IdempotencyRecord.State<Response> {
+        switch try await self.record.lookUp() as IdempotencyRecord.State<Response> {
         case .handled(let response): return response
-        case .open(let reservation):
-            return try await self.run(offering: RequestCompletion(of: self.record, over: reservation, under: leases))
+        case .open(var slots):
+            do {
+                slots = try await self.record.begin(in: slots)
+                try Task.checkCancellation()
+            } catch {
+                // A write that has failed may have taken effect.
+                await self.withdrawAttempt()
+                throw error
+            }
+            return try await self.run(offering: RequestCompletion(of: self.record, in: slots, under: leases))
         }
     }
 
     private func run(offering completion: RequestCompletion) async throws -> Response {
         let ending = await Self.ending { try await self.exchange.handle(with: .open(completion)) }
         if completion.isDecidedByCommit {
+            if !completion.hasWithdrawnAttempt { await self.withdrawAttempt() }
             let answer = await self.requests.locks.runUncancelled {
                 await Self.ending { try await completion.response(after: ending) }
             }
@@ -81,9 +95,22 @@ final class KeyedRequest<Exchange: WebExchange>: Sendable {
             if let other = try await self.save(kept) { return other }
             return try await completion.response(kept, after: ending)
         }
-        switch ending {
-        case .success(let response): return try await self.keep(response)
-        case .failure(let error): return try await self.keep(error: error)
+        if let response = try await self.keepIfFinal(ending) { return response }
+        if !completion.hasWithdrawnAttempt, completion.allowsRepeat(after: ending) { await self.withdrawAttempt() }
+        return try ending.mapError(Self.followingEffect).get()
+    }
+
+    /// Lets a repeat run the handler, even if the request is cancelled or the store is down.
+    private func withdrawAttempt() async {
+        let record = self.record
+        let locks = self.requests.locks
+        // Under the lock, a repeat is asked to wait instead of being refused.
+        let isWithdrawn = await locks.runUncancelled { (try? await record.outlastingOutage(record.withdraw)) != nil }
+        guard isWithdrawn != true else { return }
+        record.logger.warning("repeats of a failed request are refused until the store of idempotency keys answers")
+        locks.runInBackground {
+            let (pauses, attempts) = Self.lateWithdrawals
+            try? await pauses.retrying(attempts: attempts, sleep: { try await Task.sleep(for: $0) }, record.withdraw)
         }
     }
 
@@ -91,24 +118,21 @@ final class KeyedRequest<Exchange: WebExchange>: Sendable {
         do { return .success(try await work()) } catch { return .failure(error) }
     }
 
-    /// Stores a response for repeated requests if it is final.
-    private func keep(_ response: Response) async throws -> Response {
-        guard self.options.isFinal(response.head.status) else { return response }
-        var response = response
-        return try await self.save(&response, thrown: nil) ?? response
-    }
-
-    /// Stores an error for repeated requests if it is final, and throws it, so that it is answered as without a key.
+    /// Stores a final response or error for repeated requests; the error is thrown, so that it is answered as without a key.
     ///
-    /// - Returns: The response that the store has instead.
-    private func keep(error: any Error) async throws -> Response {
-        guard var answer = try self.exchange.answer(to: error, if: self.options.isFinal) else {
-            throw Self.followingEffect(error)
+    /// - Returns: The response, or the one that the store has instead; `nil` if the ending is not final.
+    private func keepIfFinal(_ ending: Result<Response, any Error>) async throws -> Response? {
+        switch ending {
+        case .success(var response):
+            guard self.options.isFinal(response.head.status) else { return nil }
+            return try await self.save(&response, thrown: nil) ?? response
+        case .failure(let error):
+            guard var answer = try self.exchange.answer(to: error, if: self.options.isFinal) else { return nil }
+            guard let other = try await self.save(&answer.response, thrown: .init(reason: answer.reason)) else {
+                throw error
+            }
+            return other
         }
-        guard let other = try await self.save(&answer.response, thrown: .init(reason: answer.reason)) else {
-            throw error
-        }
-        return other
     }
 
     /// Errors of Holdfast may follow the effect of the handler, and so ask for no repeat.

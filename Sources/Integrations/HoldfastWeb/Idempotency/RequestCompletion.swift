@@ -57,39 +57,74 @@ package enum KeyState: Sendable {
     package func noteRollback() {
         if case .open(let completion) = self { completion.noteRollback() }
     }
+
+    /// Says that the effect of the request will commit with its response, so that it is safe to repeat after a crash.
+    package func prepareCommit() async {
+        if case .open(let completion) = self { await completion.prepareCommit() }
+    }
+
+    /// Says that the handler was cancelled inside the middleware, so that nobody knows how far it got.
+    package func noteInterruption() {
+        if case .open(let completion) = self { completion.noteInterruption() }
+    }
 }
 
 /// The response that a handler stores in its own transaction.
 package final class RequestCompletion: Sendable {
-    private struct Attempt {
+    private struct Transaction {
         let response: KeptResponse
         let commit: PendingCommit
     }
 
     private let record: IdempotencyRecord
-    /// Where the response belongs; `nil` with another driver.
-    private let reservation: Reservation?
+    /// Where the response and the attempt are; `nil` with another driver.
+    private let slots: IdempotencyRecord.Slots?
     fileprivate let leases: [Lease]
     /// There are several if the handler repeats its transaction.
-    private let attempts = Mutex<[Attempt]>([])
+    private let transactions = Mutex<[Transaction]>([])
     private let hasLostLock = Atomic(false)
+    private let isInterrupted = Atomic(false)
+    private let isWithdrawn = Atomic(false)
     private let unsent = Mutex<KeptResponse?>(nil)
 
-    init(of record: IdempotencyRecord, over reservation: Reservation?, under leases: [Lease]) {
+    init(of record: IdempotencyRecord, in slots: IdempotencyRecord.Slots?, under leases: [Lease]) {
         self.record = record
-        self.reservation = reservation
+        self.slots = slots
         self.leases = leases
     }
 
     /// Whether a transaction may have the response or has lost a lock, so that nothing else may store one.
     var isDecidedByCommit: Bool {
-        self.hasLostLock.load(ordering: .relaxed) || self.attempts.withLock { $0.contains(where: \.commit.isSent) }
+        self.hasLostLock.load(ordering: .relaxed) || self.transactions.withLock { $0.contains(where: \.commit.isSent) }
     }
 
     /// The response of a completion on a store in memory.
     var responseInMemory: KeptResponse? { self.unsent.withLock { $0 } }
 
+    /// Whether the attempt was withdrawn for a transaction.
+    var hasWithdrawnAttempt: Bool { self.isWithdrawn.load(ordering: .relaxed) }
+
+    /// Returns whether a handler without a final response has failed by itself, and was not stopped in its work.
+    func allowsRepeat(after ending: Result<some WebResponse, any Error>) -> Bool {
+        if case .failure(let error as LockError) = ending, error.code == .lost { return false }
+        return !Task.isCancelled && !self.isInterrupted.load(ordering: .relaxed)
+    }
+
     fileprivate func noteRollback() { self.unsent.withLock { $0 = nil } }
+
+    fileprivate func noteInterruption() { self.isInterrupted.store(true, ordering: .relaxed) }
+
+    /// Withdraws the attempt, because from now on only a commit counts.
+    ///
+    /// The response has a row of its own, so this write does not conflict with the snapshot of an open transaction.
+    fileprivate func prepareCommit() async {
+        guard let slots = self.slots, slots.response.database != nil, !self.hasWithdrawnAttempt else { return }
+        do {
+            if try await slots.attempt.apply(.discard) { self.isWithdrawn.store(true, ordering: .relaxed) }
+        } catch {
+            self.record.logger.warning("a repeat would be refused after a crash", metadata: ["error": "\(error)"])
+        }
+    }
 
     fileprivate func send<Response: WebResponse>(
         _ response: Response,
@@ -107,16 +142,19 @@ package final class RequestCompletion: Sendable {
             )
         }
         let kept = KeptResponse(fingerprint: self.record.name.fingerprint, head: response.head, body: body)
-        let value = try await self.reservation?.committedValue(for: ValueChange(to: kept, expires: options.keptFor))
+        let value = try self.slots?.response.committedValue(for: ValueChange(to: kept, expires: options.keptFor))
         let commit = PendingCommit {
             guard let value else {
                 throw LockError(.unsupported, "only a HoldfastPersistDriver has a table for responses")
             }
             return .value(value)
         }
-        self.attempts.withLock { $0.append(Attempt(response: kept, commit: commit)) }
+        self.transactions.withLock { $0.append(Transaction(response: kept, commit: commit)) }
         do {
-            try await self.leases[0].fence(beside: self.leases.dropFirst() + others, committing: commit, by: execute)
+            try await self.leases[0].fence(beside: self.leases.dropFirst() + others, committing: commit) { statement in
+                await self.prepareCommit()
+                try await execute(statement)
+            }
         } catch let error as LockError where error.code == .lost && self.responseInMemory == nil {
             // The request ends in the same way whether the lease or the store has noticed the loss.
             self.hasLostLock.store(true, ordering: .relaxed)
@@ -130,7 +168,7 @@ package final class RequestCompletion: Sendable {
 
     /// Answers a request whose completion was sent: it has succeeded if and only if the table has a response.
     func response<Response: WebResponse>(after ending: Result<Response, any Error>) async throws -> Response {
-        guard let kept = try await self.record.asking({ try await self.reservation?.readRow(as: KeptResponse.self) })
+        guard let kept = try await self.record.asking({ try await self.slots?.response.read() })
         else {
             // A handler that has caught the failure of its commit can say so itself.
             let returned = try ending.get()
@@ -138,7 +176,7 @@ package final class RequestCompletion: Sendable {
             self.record.logger.error("a handler has returned, but its transaction has not committed")
             throw Rejection(.internalServerError, message: "the transaction of the request has not committed")
         }
-        guard self.attempts.withLock({ $0.contains { $0.response == kept } }) else {
+        guard self.transactions.withLock({ $0.contains { $0.response == kept } }) else {
             return try kept.replay(to: self.record.name.fingerprint)
         }
         return try await self.response(kept, after: ending)

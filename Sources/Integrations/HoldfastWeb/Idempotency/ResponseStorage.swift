@@ -5,8 +5,9 @@
 package protocol ResponseStorage: Sendable {
     /// Returns the value of a key.
     func get<Object: Codable & Sendable>(key: String, as type: Object.Type) async throws -> Object?
-    /// Stores a value.
-    func set<Object: Codable & Sendable>(key: String, value: Object, expires: Duration?) async throws
+    /// Removes a value, unless another one has replaced it.
+    func discard<Object: Codable & Sendable & Equatable>(_ value: Object, for key: String) async throws
+
     /// Stores a value for a key that has none, and returns whether it had none.
     func create<Object: Codable & Sendable>(key: String, value: Object, expires: Duration?) async throws -> Bool
 }

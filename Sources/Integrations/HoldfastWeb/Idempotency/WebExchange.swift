@@ -26,7 +26,7 @@ package protocol WebExchange: Sendable {
     /// Its logger.
     var logger: Logger { get }
 
-    /// Reads the body, which the handler can read again within its own limit; `nil` if it has more than some bytes.
+    /// Reads the body within the ``UploadBudget``; the handler can read it again. `nil` if it has more than some bytes.
     mutating func collectBody(upTo limit: Int) async throws -> ByteBuffer?
     /// Returns the ID of the client.
     func client() throws -> String

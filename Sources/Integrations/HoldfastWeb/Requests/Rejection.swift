@@ -25,6 +25,9 @@ package struct Rejection: Error {
         Rejection(status, fields: [.retryAfter: "1"], message: message)
     }
 
+    /// The answer to a request whose idempotency key another request has.
+    static let keyInUse = Rejection.busy(.conflict, message: "a request with this Idempotency-Key is being handled")
+
     /// Returns the answer to a request that had no effect because a required service does not respond.
     static func unavailable(_ message: String) -> Rejection { .busy(.serviceUnavailable, message: message) }
 }

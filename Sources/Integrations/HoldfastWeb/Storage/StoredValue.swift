@@ -14,12 +14,7 @@ struct StoredValue: Sendable {
     /// Earlier versions reject it, so that nobody can present a hashed name to them as a key.
     private static let hashedForm = PackedForm(schema: 1)
 
-    /// The form of a reservation, which no version takes for a value or a removal.
-    private static let reservedSchema: UInt32 = 2
-    /// Makes a reservation larger than the record of a response without a body.
-    private static let padding = String(repeating: ".", count: 200)
-
-    private let slot: ValueStorage.Slot
+    private(set) var slot: ValueStorage.Slot
     let storage: ValueStorage
     /// The value as JSON, or `nil` if there is no valid value.
     private(set) var value: ArraySlice<UInt8>?
@@ -83,20 +78,22 @@ struct StoredValue: Sendable {
     }
 
     /// Changes the value, and returns whether the key had not changed since it was read.
-    func apply(_ change: ValueChange) async throws -> Bool {
-        try await self.write(self.envelope(for: change), keptFor: change.keptFor) != nil
+    func apply(_ change: ValueChange) async throws -> Bool { try await self.write(change) != nil }
+
+    /// Changes the value, and returns a name for the next change of its row; `nil` if the key has changed since it was read.
+    func applying(_ change: ValueChange) async throws -> StoredValue? {
+        guard let version = try await self.write(change) else { return nil }
+        var next = self
+        next.slot.rowVersion = self.hasTable ? version : nil
+        next.slot.earlierVersion = nil
+        return next
     }
 
-    /// Writes an entry without a value; `nil` if the key has changed since it was read.
-    func reserve(for time: Duration) async throws -> Reservation? {
-        var envelope = self.envelope(for: ValueChange(payload: nil, ttl: .zero, keptFor: time))
-        envelope.form = PackedForm(schema: Self.reservedSchema)
-        envelope.tags = [Self.padding]
-        return try await self.write(envelope, keptFor: time).map { Reservation(name: self, version: $0) }
-    }
-
-    private func write(_ envelope: Envelope, keptFor: Duration) async throws -> UInt64? {
-        try await self.storage.counting { try await $0.write(envelope, over: self.slot, keptFor: keptFor) }
+    private func write(_ change: ValueChange) async throws -> UInt64? {
+        let envelope = self.envelope(for: change)
+        return try await self.storage.counting {
+            try await $0.write(envelope, over: self.slot, keptFor: change.keptFor)
+        }
     }
 
     func envelope(for change: ValueChange) -> Envelope {

@@ -14,6 +14,9 @@ struct ValueChange {
 }
 
 extension ValueChange {
+    /// A removal that is not remembered.
+    static let discard = ValueChange(payload: nil, ttl: .zero, keptFor: .milliseconds(1))
+
     init<Object: Codable & Sendable>(to value: Object, expires: Duration?) throws {
         let payload = try JSONCacheCodec<Object>().encode(value)
         guard payload.count <= CacheLimits.largestValue else {

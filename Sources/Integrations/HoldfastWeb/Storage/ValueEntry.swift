@@ -22,6 +22,9 @@ struct ValueEntry: Sendable {
 
     var version: UInt64 { self.stored.version }
 
+    /// The value as JSON, even if it has expired; `nil` if there is none.
+    var value: ArraySlice<UInt8>? { self.envelope.flatMap { $0.isNotFound ? nil : $0.payload } }
+
     /// The remaining TTL of the value; `nil` if there is none.
     var remainingTime: Duration? {
         guard let envelope = self.envelope, !envelope.isNotFound else { return nil }

@@ -22,13 +22,17 @@ struct ValueStorage: Sendable {
         var earlierVersion: UInt64?
     }
 
+    /// How many rows `removeAll` reads at a time, to tell records from other values.
+    private static let rowsPerRemoval = 64
+
     let tier: any CacheTier
     let namespace: String
     /// The table of a Redlock.
     var quorum: QuorumTable?
     /// The service that reports the outcomes of calls.
     var service: CacheService?
-    var eviction = EvictionCheck(log: nil)
+    /// Whether the values are records of idempotency keys, which no removal of all values and no restart ends.
+    var holdsRecords = false
 
     /// Keeps the values on all servers of a Redlock.
     mutating func useQuorum(of shards: ShardedTier, in service: CacheService) {
@@ -58,13 +62,9 @@ struct ValueStorage: Sendable {
     ///
     /// - Returns: The new version; `nil` if the name has changed.
     func write(_ envelope: Envelope, over slot: Slot, keptFor: Duration) async throws -> UInt64? {
-        let version = try await self.replace(slot, by: envelope, keptFor: keptFor)
-        await self.eviction.run(on: self.tier, for: self.namespace)
-        return version
-    }
-
-    private func replace(_ slot: Slot, by envelope: Envelope, keptFor: Duration) async throws -> UInt64? {
         guard let rowVersion = slot.rowVersion, let table = try await self.table() else {
+            // An earlier value can still be removed.
+            if !envelope.isNotFound { try self.refuseIfTableIsMissing() }
             return try await self.writeTier(envelope, named: slot.name, replacing: slot.entry.version, keptFor: keptFor)
         }
         guard try await self.discardEarlierValue(of: slot) else { return nil }
@@ -74,16 +74,45 @@ struct ValueStorage: Sendable {
         return try await table.write(row, in: self.namespace) ? entry.version : nil
     }
 
+    /// Removes all values but the records of idempotency keys.
     func removeAll() async throws {
         if try await self.quorum?.shardContent(of: self.namespace) != .nothing {
+            // The read tells the tier that the namespace has sessions, whose removal no restart may undo.
+            _ = try await self.readTier([])
             _ = try await self.tier.invalidate(.all, in: self.namespace, keepFor: TierReadPurpose.longestStorage)
         }
         guard let table = try await self.table(insisting: true) else { return }
         var start = ""
         while case let names = try await table.keys(in: self.namespace, from: start), let last = names.last {
-            try await table.clear(names, in: self.namespace)
+            for batch in names.chunked(by: Self.rowsPerRemoval) {
+                let rows = try await self.readRows(Array(batch), in: table)
+                let removed = rows.filter { $0.entry.value.map { !IdempotencyRecord.isRecord($0) } ?? false }
+                if !removed.isEmpty { try await table.clear(removed.map(\.name), in: self.namespace) }
+            }
             start = last + "\0"
         }
+    }
+
+    // MARK: - What can keep values
+
+    /// Throws `tierRefused` unless what is written over some slots stays until it expires.
+    func requireRetention(of slots: [Slot]) async throws {
+        if let quorum = self.quorum { return try await quorum.requireRetention() }
+        guard slots.contains(where: { $0.rowVersion == nil }) else { return }
+        try self.refuseIfTableIsMissing()
+        try await self.tier.requireRetention(of: slots.map(\.name), in: self.namespace)
+    }
+
+    /// Throws for a tier that is used without its table, because its entries are evicted and lost in a crash.
+    private func refuseIfTableIsMissing() throws(CacheError) {
+        let traits = self.tier.traits
+        guard traits.servers.contains(where: { $0.tier.traits.durability != nil }) else { return }
+        let cause =
+            traits.durability == nil
+            ? "the \(self.tier.name) tier hides the table for them; create the driver with the tier that it wraps"
+            : "their table is missing; let the database's owner run the output of `holdfast sql`"
+        let message = "sessions and idempotency keys are refused, because \(cause)"
+        throw CacheError(.tierRefused, message, underlying: UnsafeStore())
     }
 
     // MARK: - The table
@@ -97,11 +126,13 @@ struct ValueStorage: Sendable {
     // MARK: - The tier
 
     func readTier(_ names: [String]) async throws -> [Slot] {
-        let reading = try await self.tier.read(names, in: self.namespace, for: .lastingStorage)
+        let purpose: TierReadPurpose = self.holdsRecords ? .records : .lastingStorage
+        let reading = try await self.tier.read(names, in: self.namespace, for: purpose)
         return names.enumerated().map { index, name in
             let entry = ValueEntry(reading.entries.dropFirst(index).first ?? .absent, named: name, in: self.namespace)
             let isValid = names.allSatisfy { reading.marks.admits($0, since: entry.envelope?.generation ?? .max) }
-            return Slot(name: name, entry: entry, isInvalidated: !isValid, generation: reading.marks.current)
+            let isInvalidated = !isValid && !self.holdsRecords
+            return Slot(name: name, entry: entry, isInvalidated: isInvalidated, generation: reading.marks.current)
         }
     }
 

@@ -67,7 +67,7 @@ package struct ValueStore: Sendable {
         return isNew
     }
 
-    /// Stores a value, and throws `conflict` instead of restoring a session that was removed.
+    /// Stores a value, and throws `conflict` instead of restoring a session that has ended.
     package func set<Object: Codable & Sendable>(key: String, value: Object, expires: Duration?) async throws {
         try await Self.afterEffect {
             try await self.outlastingOutage { try await self.store(value, for: key, expires: expires) }
@@ -90,6 +90,10 @@ package struct ValueStore: Sendable {
             hadValue = present.value != nil
             if !hadValue, expires == nil || key.hasPrefix(self.sessionPrefix) {
                 try await self.refuseIfRemoved(key, under: names)
+            }
+            // Such a call saves the session of a request. That session has expired, and would come back without an end.
+            if !hadValue, expires == nil, key.hasPrefix(self.sessionPrefix) {
+                throw self.conflict(of: key, saying: "the session has ended; pass expires to begin a new one")
             }
             return try ValueChange(to: value, expires: expires ?? self.remaining(of: present))
         }
@@ -178,7 +182,12 @@ package struct ValueStore: Sendable {
         return taken
     }
 
-    /// Removes all values for all processes.
+    /// Removes a value unless another one has replaced it, and does not remember the removal.
+    package func discard<Object: Codable & Sendable & Equatable>(_ value: Object, for key: String) async throws {
+        try await self.change(key) { present, _ in present.value(as: Object.self) == value ? .discard : nil }
+    }
+
+    /// Removes all values but the records of idempotency keys, for all processes.
     package func removeAll() async throws {
         try await self.storage.counting { try await $0.removeAll() }
     }
@@ -248,10 +257,18 @@ package struct ValueStore: Sendable {
                 try await $0.removeFromTier(invalidated, keptFor: ValueEntry.tombstoneTTL)
             }
         }
+        throw self.conflict(
+            of: key,
+            saying: "the value was removed, and set does not restore it; call create to use the key again"
+        )
+    }
+
+    /// Returns the error of a refused `set`, whose response deletes the cookie of a session.
+    private func conflict(of key: String, saying message: String) -> CacheError {
         let id = key.hasPrefix(self.sessionPrefix) ? String(key.dropFirst(self.sessionPrefix.count)) : nil
-        throw CacheError(
+        return CacheError(
             .conflict,
-            "the value was removed, and set does not restore it; call create to use the key again",
+            message,
             underlying: id.map { EndedSession(id: $0, cookieScope: self.sessionCookieScope) }
         )
     }
@@ -276,7 +293,6 @@ extension HoldfastService {
         }
         var store = try ValueStore(tier, name: name, clock: self.clock)
         store.storage.service = self.caches
-        store.storage.eviction = EvictionCheck(log: self.locks.log)
         if self.locks.capabilities.name == StoreCapabilities.quorumName, let shards = tier as? ShardedTier,
             shards.shards.count > 2
         {

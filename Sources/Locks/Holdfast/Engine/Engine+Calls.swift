@@ -173,4 +173,13 @@ extension LockService {
         } late: { _ in
         }
     }
+
+    /// Begins work in a task of the service, which cancels it when it stops; does nothing unless the service runs.
+    package func runInBackground(_ work: @escaping @Sendable () async -> Void) {
+        self.engine.state.withLock { state in
+            guard state.phase == .running else { return }
+            state.calls.append { await withTaskExecutorPreference(globalConcurrentExecutor) { await work() } }
+        }
+        self.engine.timerEvent.wake(.timer)
+    }
 }

@@ -31,6 +31,14 @@ public final class Lease: Sendable {
         if self.hold.end(), self.leave() { self.engine.abandon(self.core) }
     }
 
+    /// Returns another handle, so that the lock is held until both are released.
+    package func addHold() throws -> Lease {
+        guard let handle = self.core.addHandle(at: self.engine.now) else {
+            throw self.engine.lossError(of: self.core)
+        }
+        return Lease(core: self.core, handle: handle, engine: self.engine, awaitsRelease: self.awaitsRelease)
+    }
+
     /// Removes the hold of this handle.
     ///
     /// - Returns: Whether it was the last hold.

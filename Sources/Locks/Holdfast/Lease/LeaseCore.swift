@@ -131,6 +131,11 @@ final class LeaseCore: Sendable {
         }
     }
 
+    /// Adds a handle in the present mode, also to a permit, unless the lock was released or lost.
+    func addHandle(at now: Instant) -> HandleModes.Handle? {
+        self.state.withLock { $0.isValid(at: now) ? $0.handles.add($0.mode) : nil }
+    }
+
     /// Removes a handle.
     ///
     /// - Returns: Whether it was the last one, so that the lock has to be released now.

@@ -103,8 +103,9 @@ extension AsyncCommand { public func run(using context: inout CommandContext) as
 // MARK: Requests and responses
 
 public final class Request: Sendable {
-    public struct Body {
+    public struct Body: AsyncSequence {
         public var data: ByteBuffer? { unimplemented() }
+        public func makeAsyncIterator() -> AsyncThrowingStream<ByteBuffer, any Error>.Iterator { unimplemented() }
         public func collect(max: Int?) -> EventLoopFuture<ByteBuffer?> { unimplemented() }
         public func drain(_ handler: @escaping @Sendable (BodyStreamResult) -> EventLoopFuture<Void>) {}
     }

@@ -20,7 +20,9 @@ struct KeyContractTests {
                     )
                 }
             )
-            let middleware = try IdempotencyMiddleware(app.holdfast) { request in
+            var options = IdempotencyOptions()
+            options.uploads = UploadBudget(longestStall: .seconds(600))
+            let middleware = try IdempotencyMiddleware(app.holdfast, options: options) { request in
                 guard !request.headers.contains(name: "Stranger") else { throw Abort(.unauthorized) }
                 return "ada"
             }
@@ -57,6 +59,10 @@ struct KeyContractTests {
 
     @Test func `an upload that stalls holds no key`() async throws {
         try await self.withServer { try await $0.stallAndExceed() }
+    }
+
+    @Test func `uploads share a budget`() async throws {
+        try await self.withServer { try await $0.exceedBudget() }
     }
 
     @Test func `a stranger is refused before the body is read`() async throws {

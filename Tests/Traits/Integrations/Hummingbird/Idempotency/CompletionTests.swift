@@ -48,10 +48,10 @@ final class CompletionTests: Sendable {
         }
     }
 
-    /// Takes the lock of the account from its holder, as an operator does.
-    private func takeLock() async throws {
+    /// Takes a lock from its holder, as an operator does.
+    private func takeLock(_ resource: Resource = "accounts/ada") async throws {
         let url = try await PostgresRoute.direct.url(schema: self.schema)
-        _ = try await withHoldfast(url: url) { try await $0.locks.forceRelease("accounts/ada") }
+        _ = try await withHoldfast(url: url) { try await $0.locks.forceRelease(resource) }
     }
 
     private func take(_ steps: [String], for request: Request) async throws -> Response {
@@ -73,6 +73,7 @@ final class CompletionTests: Sendable {
             case "throw": throw Broken()
             case "cancel": withUnsafeCurrentTask { $0?.cancel() }
             case "wait": try await self.gate.pass()
+            case "hang": try await Task { try await self.gate.pass() }.value
             default: _ = try await self.user.send(step)
             }
         }
@@ -102,6 +103,23 @@ final class CompletionTests: Sendable {
             #expect(try await client.pay("10 EUR", key: "a").status == .internalServerError)
             #expect(try await String(buffer: client.pay("10 EUR", key: "a").body) == "run 2")
         }
+    }
+
+    @Test(arguments: [true, false])
+    func `a request that is gone runs again only if its completion was rolled back`(hasCompleted: Bool) async throws {
+        let steps = ["BEGIN", hasCompleted ? "complete" : "SELECT 1", "ROLLBACK", "hang", "throw"]
+        try await self.withShop(steps: steps) { client, service in
+            async let first = client.pay("10 EUR", key: "a")
+            try await self.gate.awaitArrivals()
+            for try await status in service.locks.survey("idempotency/*") {
+                try await self.takeLock(status.resource)
+            }
+            try await eventually { try await client.pay("10 EUR", key: "a").headers[.retryAfter] == nil }
+            #expect(try await client.pay("10 EUR", key: "a").status == (hasCompleted ? .created : .conflict))
+            self.gate.open()
+            _ = try await first
+        }
+        #expect(self.runs.values.count == (hasCompleted ? 2 : 1))
     }
 
     @Test(arguments: ["a", nil], [false, true])

@@ -152,7 +152,7 @@ struct IdempotencyKeyTests {
             #expect(again.headers[PaymentClient.replayed] == "true")
             let keys = try await tier.keys(in: "idempotency", prefix: "", after: nil).keys
             let entries = try await tier.read(keys, in: "idempotency").entries
-            #expect(keys.count == 2 && !keys.joined().contains("secret"))
+            #expect(keys.count == 4 && !keys.joined().contains("secret"))
             #expect(!entries.contains { String(decoding: $0.payload ?? [], as: UTF8.self).contains("secret") })
         }
     }
@@ -286,7 +286,7 @@ struct IdempotencyKeyTests {
         #expect(gate.arrivals == 1)
     }
 
-    @Test("A handler that continues after losing its lock does not replace the response of the next one")
+    @Test("A handler that continues after losing its lock is not run again, and its response answers later repeats")
     func lostLock() async throws {
         let (gate, payments, tier) = (HandlerGate(), self.payments, self.tier)
         let store = MemoryStore()
@@ -311,11 +311,11 @@ struct IdempotencyKeyTests {
                     #expect(try await locks.forceRelease(status.resource).count == 1)
                 }
                 let second = try await PaymentClient(client: other).pay("10 EUR", key: "a")
-                #expect(String(buffer: second.body) == "payment 2")
+                #expect(second.status == .conflict && second.headers[.retryAfter] == nil)
                 gate.open()
-                #expect(try await String(buffer: first.body) == "payment 2")
+                #expect(try await String(buffer: first.body) == "payment 1")
                 let third = try await PaymentClient(client: one).pay("10 EUR", key: "a")
-                #expect(String(buffer: third.body) == "payment 2")
+                #expect(String(buffer: third.body) == "payment 1" && payments.all.count == 1)
             }
         }
     }

@@ -29,7 +29,13 @@ struct KeyContractTests {
         try await withHoldfast(url: "memory:") { service in
             let router = Router()
             router.add(middleware: OwnErrors())
-            let keys = try IdempotencyKey<BasicRequestContext>(service.persistDriver(), locks: service.locks) {
+            var options = IdempotencyOptions()
+            options.uploads = UploadBudget(longestStall: .seconds(600))
+            let keys = try IdempotencyKey<BasicRequestContext>(
+                service.persistDriver(),
+                locks: service.locks,
+                options: options
+            ) {
                 request,
                 _ in
                 guard !request.headers.contains(where: { $0.name.canonicalName == "stranger" }) else {
@@ -59,6 +65,10 @@ struct KeyContractTests {
 
     @Test func `an upload that stalls holds no key`() async throws {
         try await self.withServer { try await $0.stallAndExceed() }
+    }
+
+    @Test func `uploads share a budget`() async throws {
+        try await self.withServer { try await $0.exceedBudget() }
     }
 
     @Test func `a stranger is refused before the body is read`() async throws {

@@ -109,7 +109,7 @@ struct DurabilityTests {
         }
     }
 
-    @Test func `a role that may not create the table goes on with the tier, and is warned`() async throws {
+    @Test func `without the table, values are refused, and earlier ones are read and removed`() async throws {
         let schema = SharedServers.uniqueName()
         try await SharedServers.postgres.value.execute(
             PostgresCacheTier.installationSQL(schema: schema),
@@ -120,31 +120,27 @@ struct DurabilityTests {
         )
         let warnings = Collector<String>()
         tier.onWarning { warnings.append($0) }
-        try await HoldfastPersistDriver(tier).create(key: "a", value: 1)
-        #expect(try await HoldfastPersistDriver(tier).get(key: "a", as: Int.self) == 1)
+        let driver = try HoldfastPersistDriver(tier)
+        let refusal = await #expect(throws: CacheError.self) { try await driver.create(key: "a", value: 1) }
+        #expect(refusal?.code == .tierRefused && refusal?.message.contains("holdfast sql") == true)
         #expect(warnings.values.map { $0.contains("holdfast sql") } == [true])
+        try await EarlierDriver(tier: tier).set("earlier", json: "1")
+        #expect(try await driver.take(key: "earlier") == 1)
+        #expect(try await driver.get(key: "earlier", as: Int.self) == nil)
 
         // It sees at once what another process has written to the new table.
         let owner = try await PostgresCacheTier(PostgresPool(url: PostgresRoute.direct.url(schema: schema)))
         try await HoldfastPersistDriver(owner).set(key: "a", value: 2)
-        #expect(try await HoldfastPersistDriver(tier).get(key: "a", as: Int.self) == 2)
+        #expect(try await driver.get(key: "a", as: Int.self) == 2)
+        try await driver.set(key: "a", value: 3)
     }
 
-    @Test(arguments: ["noeviction", "volatile-lru"])
-    func `a server that evicts gets one warning`(policy: String) async throws {
-        struct Log: LogSink {
-            let level = LogLevel.warning
-            let lines = Collector<String>()
-
-            func write(_ message: String, at level: LogLevel, fields: [String: String]) { self.lines.append(message) }
-        }
-        let server = try await RedisServer()
-        _ = try server.execute("CONFIG", "SET", "maxmemory-policy", policy)
-        let log = Log()
-        var driver = try HoldfastService(url: server.url + "?timeout=60s").persistDriver()
-        driver.values.storage.eviction = EvictionCheck(log: log)
-        for key in ["a", "b"] { try await driver.create(key: key, value: 1) }
-        #expect(log.lines.values.count { $0.contains("evict") } == (policy == "noeviction" ? 0 : 1))
+    @Test func `a tier that hides the table of another one refuses values`() async throws {
+        let url = try await PostgresRoute.direct.url(schema: SharedServers.uniqueName())
+        let shard = ShardedTier.Shard("one", tier: try PostgresCacheTier(PostgresPool(url: url)))
+        let driver = try HoldfastPersistDriver(ShardedTier([shard]))
+        let refusal = await #expect(throws: CacheError.self) { try await driver.create(key: "a", value: 1) }
+        #expect(refusal?.message.contains("the tier that it wraps") == true)
     }
 
     @Test func `values outlive an idle month on Redis`() async throws {

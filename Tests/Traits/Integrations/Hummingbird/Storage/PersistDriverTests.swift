@@ -110,6 +110,21 @@ struct PersistDriverTests {
         #expect(try await driver.get(key: "hbs.7", as: Int.self) == nil)
     }
 
+    @Test func `saving a session that has expired does not bring it back`() async throws {
+        let driver = try self.driver()
+        try await driver.set(key: "hbs.short", value: "ada", expires: .seconds(60))
+        try await driver.set(key: "hbs.long", value: "ada", expires: .seconds(3600))
+        self.clock.advance(by: .seconds(61))
+        let error = await #expect(throws: CacheError.self) { try await driver.set(key: "hbs.short", value: "cart") }
+        #expect(error?.code == .conflict && error?.underlying is EndedSession)
+        #expect(try await driver.get(key: "hbs.short", as: String.self) == nil)
+
+        for key in ["hbs.long", "setting"] { try await driver.set(key: key, value: "cart") }
+        #expect(try await driver.getWithTTL(key: "hbs.long", as: String.self)?.ttl == .seconds(3539))
+        #expect(try await driver.get(key: "setting", as: String.self) == "cart")
+        try await driver.set(key: "hbs.short", value: "bob", expires: .seconds(60))
+    }
+
     @Test("The tier has no keys as text, and its names do not work as keys")
     func hashedNames() async throws {
         let driver = try self.driver()

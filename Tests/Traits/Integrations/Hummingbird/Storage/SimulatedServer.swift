@@ -98,6 +98,7 @@ final class SimulatedServer: RestartableTier, MeasuredTier {
     // MARK: - CacheTier
 
     func run() {}
+    func requireNoEviction(of keys: [String], in namespace: String) {}
     func lifetime(of key: String, in namespace: String) -> KeyRemainder? { nil }
 
     func memory() -> [TierMemory] {
