@@ -21,7 +21,6 @@ final class DistantRedis {
     /// The faults of one server that lose nothing, and a failover; Redlock must also bear the loss of a server.
     var faults: [ServerFault] {
         if let redlock = self.redlock {
-            // The outage stays below the 10 s that would excuse a repeated payment.
             let stop = ServerFault(name: "a server stops") { try await redlock.restart.cause($0 + .seconds(5), $1) }
             return redlock.pauses + [stop, redlock.replacement]
         }

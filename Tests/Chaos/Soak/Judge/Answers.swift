@@ -122,10 +122,13 @@ extension Judge {
 
     private func failure(of call: History.Call) -> Finding? {
         var kind = "a call gets no answer"
-        if case .failed(let status, let text, _) = call.outcome {
+        if case .failed(let status, let text, let asksForRetry) = call.outcome {
             // A lost session is judged with the answers.
             if status == 401 { return nil }
-            if status == 409, !self.leftAttempts(before: call, within: Self.delay).isEmpty {
+            if status == 409, !asksForRetry, self.wasInterrupted(before: call) {
+                return Finding("the outcome of a payment is unknown", [Event(call)], allowedBy: .unknownOutcome)
+            }
+            if status == 409, asksForRetry, !self.leftAttempts(before: call, within: Self.delay).isEmpty {
                 return Finding("a key is in use", [Event(call)], allowedBy: .keyInUse)
             }
             kind = "a call fails with \(status) \(text)"
@@ -136,6 +139,16 @@ extension Judge {
             [Event(call)],
             allowedBy: self.faults(during: call.time, lasting: recovery).isEmpty ? nil : .recovery
         )
+    }
+
+    /// Returns whether a fault has met an earlier attempt of the same payment, which goes on after its client has left.
+    private func wasInterrupted(before call: History.Call) -> Bool {
+        call.request.account != nil
+            && self.history.calls.contains { earlier in
+                let time = earlier.time.lowerBound...earlier.time.upperBound + Shop.accountTimeout
+                return earlier.request.key == call.request.key && earlier.time.lowerBound < call.time.lowerBound
+                    && earlier.outcome != .succeeded && !self.faults(during: time).isEmpty
+            }
     }
 
     /// Returns the calls for the same payment or message that their clients have given up in the seconds before a call.

@@ -26,10 +26,7 @@ extension Judge {
                 }
                 let call = calls.first { $0.id == first.call }
                 let limit = call.flatMap { self.limit(ofRecording: first, by: $0) }
-                let finding = Finding("a \(subject) is booked twice", events, allowedBy: limit)
-                // A replica that stalls for a lease between a payment and its record is like one that crashes.
-                let isCertain = account == nil || call?.outcome == .succeeded || self.history.commitsRecords
-                findings.append(isCertain ? finding.atAnySpeed : finding)
+                findings.append(Finding("a \(subject) is booked twice", events, allowedBy: limit).atAnySpeed)
             }
         }
         for account in Set(charged.keys).union(self.history.paid.keys) {
@@ -51,18 +48,12 @@ extension Judge {
         }
     }
 
-    /// Returns why a booking may lack its record: the replica or its database crashed just then, or the store stayed down.
+    /// Returns why the booking of a message may lack its record: the replica or its database crashed just then.
     private func limit(ofRecording booking: History.Booking, by call: History.Call) -> Manual? {
+        guard call.request.account == nil, !self.history.commitsRecords, call.outcome != .succeeded else { return nil }
         let faults = self.faults(during: booking.time...booking.time + Self.timeToReact)
-        let isKilled = call.outcome != .succeeded && faults.contains { $0.kind == .kill(replica: call.replica) }
-        let hasLostCommit = call.outcome != .succeeded && faults.contains { $0.kind == .store(restartsSource: true) }
-        guard call.request.account != nil else {
-            guard !self.history.commitsRecords else { return nil }
-            return isKilled ? .unrecordedMessage : hasLostCommit ? .failedMessage : nil
-        }
-        guard !self.history.commitsRecords else { return nil }
-        return isKilled || hasLostCommit || faults.contains { $0.concernsStore && $0.time.length > 10 }
-            ? .crashAfterPayment : nil
+        if faults.contains(where: { $0.kind == .kill(replica: call.replica) }) { return .unrecordedMessage }
+        return faults.contains { $0.kind == .store(restartsSource: true) } ? .failedMessage : nil
     }
 
     /// Each time of a schedule has one result or a reported reason, no other time has a result, and one replica leads.

@@ -5,7 +5,7 @@ import Foundation
 /// The sentences of the manual on which the judge relies; it allows nothing else.
 enum Manual: CaseIterable, Sendable {
     case delay, ownRemoval, lostMessage, killedReader
-    case crashAfterPayment, unrecordedMessage, failedMessage, keyInUse
+    case unknownOutcome, unrecordedMessage, failedMessage, keyInUse
     case jitter, cancelledLoad, loadsInOutage, emptiedTier, loadsAfterGap, errorBackoff, loadLease
     case deadHolder, recovery, skippedTime, restartedRun, pool, remainsOfLock, removedKey, lostLock
     case slowCalls, slowChanges
@@ -15,11 +15,7 @@ enum Manual: CaseIterable, Sendable {
         case .delay: ("Cache/Sharing.md", "At worst that takes 2 s after an outage")
         case .lostMessage: ("Cache/Sharing.md", "60 s if the message is lost")
         case .killedReader: ("Cache/Invalidation.md", "If it is killed, changes arrive up to about 5 s late")
-        case .crashAfterPayment:
-            (
-                "Frameworks/Hummingbird.md",
-                "between the handler's effect and the stored response, or an outage of the store of more than 10 s"
-            )
+        case .unknownOutcome: ("Frameworks/Hummingbird.md", "was interrupted, so that its outcome is unknown | 409")
         case .unrecordedMessage:
             ("Locks/Jobs.md", "If the process dies between the effect and the record, the work is repeated")
         case .failedMessage: ("Locks/Jobs.md", "Work that throws or loses its lock is not recorded")

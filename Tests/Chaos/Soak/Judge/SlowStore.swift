@@ -14,7 +14,7 @@ struct SlowStore {
     ///
     /// The sales change faster than they are loaded, so two loads of other processes can be in vain; see `WaitHistory`.
     private static let callsOfMissUnderLock = 3 * 7
-    /// A read, a reservation and a write, for a session or for the record of a payment or message.
+    /// A read, a write and a checkpoint, for a session; the record of a payment takes twice as many.
     private static let callsOfRecord = 3
     /// The invalidation and the message, each behind that of the previous change.
     private static let callsOfChange = 2 * 2
@@ -30,8 +30,8 @@ struct SlowStore {
         self.time(ofCalls: self.isPostgres ? Self.callsOfChangeOnPostgres : Self.callsOfChange)
     }
 
-    /// The seconds of a payment, which takes two locks for its key and one for its account; a message needs less.
-    var timeOfBooking: Double { self.time(ofCalls: 3 * Self.callsOfLock + Self.callsOfRecord) }
+    /// The seconds of a payment, which takes a lock for its key and one for its account; a message needs less.
+    var timeOfBooking: Double { self.time(ofCalls: 2 * Self.callsOfLock + 2 * Self.callsOfRecord) }
 
     /// Returns whether a load can reach its timeout; the miss of a page contains a miss for each of its rows.
     func letsLoadTimeOut(at path: String) -> Bool {

@@ -19,7 +19,7 @@ struct JudgeTests {
         try Manual.verify()
     }
 
-    @Test("A payment is booked once, unless its replica was killed before it could answer")
+    @Test("A payment is booked once, even if its replica was killed before it could answer")
     mutating func payments() {
         let request = ShopRequest(method: "POST", path: "/payments/1/payment-1", key: "payment-1", account: 1)
         self.call(request, at: 100, outcome: .left)
@@ -35,14 +35,18 @@ struct JudgeTests {
         #expect(self.broken == ["paid once"], "the repeat has got another receipt")
         self.history.bookings.append(History.Booking(key: "payment-1", call: 1, time: 105))
         self.history.paid = [1: 2]
-        self.incident(.kill(replica: 1), during: 100.5...101)
-        #expect(self.broken == ["paid once"], "another replica was killed")
-        self.incident(.kill(replica: 0), during: 102.1...103)
-        #expect(self.broken == ["paid once"], "the replica had time for the record")
         self.incident(.kill(replica: 0), during: 101.9...102)
+        #expect(self.broken == ["paid once"], "no crash excuses a repeat")
+    }
+
+    @Test("The outcome of a payment is unknown only after a fault")
+    mutating func unknownOutcome() {
+        let request = ShopRequest(method: "POST", path: "/payments/1/payment-1", key: "payment-1", account: 1)
+        self.call(request, at: 100, outcome: .unanswered)
+        self.call(request, at: 130, outcome: .failed(status: 409, text: "", asksForRetry: false))
+        #expect(self.broken == ["available", "available"])
+        self.incident(.kill(replica: 0), during: 100...101)
         #expect(self.broken == [])
-        self.history.isOnPostgres = true
-        #expect(self.broken == ["paid once"], "the response commits with the payment")
     }
 
     @Test("A short run judges no times, and still finds a repeated payment or job")
