@@ -62,3 +62,19 @@ struct VaporURL {
         return "\(directory.replacing("/", with: "%2F").replacing(":", with: "%3A")):\(port)/\(database)"
     }
 }
+
+extension PostgresURL {
+    /// Returns a URL that verifies the server if it requires TLS, which is what it means to Vapor's driver.
+    package static func verifyingServer(_ text: String) -> String {
+        let url = URLText.trimmed(text)
+        // The forms of that driver verify already.
+        guard let parts = URLParts(url), parts.scheme.hasPrefix("postgres"), (try? VaporURL(url)) == nil else {
+            return url
+        }
+        let settings = parts.settings.filter { $0.name == "sslmode" || $0.name == "ssl" }
+        let mode = settings.last.map { String($0.value) } ?? Libpq.variable("PGSSLMODE")
+        // To libpq, `ssl=true` is `sslmode=require`.
+        guard mode == "require" || mode == "verify-ca" || mode == "true" else { return url }
+        return url + (url.contains("?") ? "&" : "?") + "sslmode=verify-full"
+    }
+}

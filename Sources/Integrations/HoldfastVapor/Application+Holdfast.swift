@@ -4,6 +4,7 @@
 import Fluent
 public import HoldfastCache
 import HoldfastCore
+import HoldfastPostgresClient
 public import HoldfastSetup
 public import Metrics
 public import Vapor
@@ -25,7 +26,7 @@ extension Application {
     ///
     /// - Parameters:
     ///   - url: The URL of the database, or `memory:`. By default it is `DATABASE_URL`, or else is made of the variables
-    ///     of Vapor's template, such as `DATABASE_HOST`.
+    ///     of Vapor's template, such as `DATABASE_HOST`. If it requires TLS, the server is verified, as Fluent does.
     ///   - configuration: Settings and further observers.
     /// - Throws: `LockError` when the URL is invalid or the server refuses this program, but not if it is down.
     public func useHoldfast(url: String? = nil, configuration: HoldfastConfiguration = HoldfastConfiguration())
@@ -53,7 +54,7 @@ extension Application {
 
     /// Starts a service, and stops it after the requests in flight and before the databases.
     ///
-    /// Call it after `databases.use` and before the first query, so that no transaction hangs when its connection closes.
+    /// Call it after `databases.use` and before the first query; otherwise the boot fails, since a transaction could hang.
     /// Migrations then run under the lock `migrations`. Jobs that are added afterwards begin when the application has
     /// booted for the command `serve` or `queues`, and otherwise with `startHoldfastJobs()`.
     ///
@@ -84,7 +85,7 @@ extension Application {
     private func service(at url: String?, metrics: (any MetricsFactory)?, with configuration: HoldfastConfiguration)
         throws -> HoldfastService
     {
-        let url = url ?? HoldfastService.databaseURL(in: Environment.get)
+        let url = PostgresURL.verifyingServer(url ?? HoldfastService.databaseURL(in: Environment.get))
         do {
             return try HoldfastService(
                 postgres: url,
@@ -110,9 +111,9 @@ private struct HoldfastLifecycle: LifecycleHandler {
         if self.arguments.contains("--auto-migrate") { try await app.withMigrationLock { try await app.autoMigrate() } }
     }
 
-    func didBoot(_ app: Application) {
+    func didBoot(_ app: Application) throws {
         if !app.runsOperatorCommand {
-            app.warnOfUnguardedDatabases()
+            try app.requireGuardedDatabases()
             BodyStream.warnIfUnsupported(by: app)
         }
         if app.runsJobs { return app.startHoldfastJobs() }

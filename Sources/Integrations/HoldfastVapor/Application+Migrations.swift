@@ -15,8 +15,8 @@ extension Application {
     /// Runs work while no other replica migrates; use it if `configure` calls `autoMigrate()` itself.
     ///
     /// A replica that waits logs for whom, and in `serve` and `queues` it also waits for a database that is down.
-    /// If the work prepares or reverts a migration of Fluent, or throws, all replicas
-    /// invalidate what they have cached of followed tables.
+    /// On PostgreSQL, it also waits for a replica that has lost the lock and is still migrating. If the work prepares or
+    /// reverts a migration of Fluent, or throws, all replicas invalidate what they have cached of followed tables.
     ///
     /// Under `App holdfast` the work is skipped, so that those commands also run while the database refuses the application.
     ///
@@ -38,7 +38,7 @@ extension Application {
             {
                 try await self.holdfast.locks.withLease(Self.migrationLock, options: options) { _ in
                     hasLock.withLock { $0 = true }
-                    try await self.migrate(by: work)
+                    try await self.withAdvisoryLock { try await self.migrate(by: work) }
                 }
             }
         )

@@ -2,6 +2,7 @@
 
 #if Vapor
 import Fluent
+import HoldfastCore
 import PostgresNIO
 import Vapor
 
@@ -43,18 +44,19 @@ extension Application {
         }
     }
 
-    /// Warns of each database of PostgreSQL that was used before Holdfast could guard it.
+    /// Throws if a database of PostgreSQL was used before Holdfast could guard it.
     ///
     /// Fluent shows a driver only by its databases, so this creates the missing pools. They open no connection yet.
-    func warnOfUnguardedDatabases() {
+    func requireGuardedDatabases() throws {
         self.guardDatabases()
         for id in self.databases.ids() {
             let database = self.db(id)
             guard database is any PostgresDatabase, !(database is GuardedDatabase) else { continue }
-            self.logger.warning(
+            throw LockError(
+                .invalidArgument,
                 """
-                the database \(id.string) was used before Holdfast could guard it, so its transactions can hang \
-                when a connection closes; call databases.use, then useHoldfast, and only then use the database
+                the database \(id.string) was used before Holdfast could guard it, so its transactions could hang or lose \
+                their writes; call databases.use, then useHoldfast, and only then use the database
                 """
             )
         }

@@ -117,8 +117,24 @@ extension GuardedDatabase: Database {
 
 extension GuardedDatabase: TransactionControlDatabase {
     func beginTransaction() -> EventLoopFuture<Void> { self.send(statement: "BEGIN", as: .work) }
-    func commitTransaction() -> EventLoopFuture<Void> { self.send(statement: "COMMIT", as: .commit) }
+
+    /// PostgreSQL answers the commit of a failed transaction with the tag `ROLLBACK`, and not with an error.
+    func commitTransaction() -> EventLoopFuture<Void> {
+        self.call(.commit) { database in
+            database.postgres.query("COMMIT").flatMapThrowing { result in
+                guard result.metadata.command != "ROLLBACK" else { throw TransactionAborted() }
+            }
+        }
+    }
+
     func rollbackTransaction() -> EventLoopFuture<Void> { self.send(statement: "ROLLBACK", as: .rollback) }
+}
+
+/// The error of a transaction whose work has gone on after an SQL error.
+struct TransactionAborted: Error, CustomStringConvertible {
+    var description: String {
+        "the transaction was rolled back, because one of its statements has failed; to go on after an error, use a savepoint"
+    }
 }
 
 extension GuardedDatabase: SQLDatabase {

@@ -13,6 +13,13 @@ public protocol PostgresDatabase: Sendable {
         -> EventLoopFuture<Result>
 }
 
+extension PostgresDatabase {
+    public func query(_ string: String) -> EventLoopFuture<PostgresQueryResult> { unimplemented() }
+}
+
+public struct PostgresQueryResult: Sendable { public let metadata: PostgresQueryMetadata }
+public struct PostgresQueryMetadata: Sendable { public let command: String }
+
 public final class PostgresConnection: Sendable {
     public var eventLoop: any EventLoop { unimplemented() }
     public var closeFuture: EventLoopFuture<Void> { unimplemented() }

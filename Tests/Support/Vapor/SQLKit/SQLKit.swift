@@ -25,6 +25,7 @@ extension SQLDatabase { public func raw(_ query: SQLQueryString) -> SQLRawBuilde
 public final class SQLRawBuilder {
     public func run() -> EventLoopFuture<Void> { unimplemented() }
     public func run() async throws {}
+    public func first() async throws -> (any SQLRow)? { unimplemented() }
 }
 public struct SQLQueryString: ExpressibleByStringLiteral, Sendable {
     public init(_ text: some StringProtocol) {}

@@ -23,7 +23,7 @@ struct CompatibilityTests {
     init() async throws { self.shop = try await Shop() }
 
     @Test(arguments: [false, true], [false, true])
-    func `the boot warns of a database that was used before it was guarded`(isRegisteredFirst: Bool, isUsed: Bool)
+    func `the boot fails for a database that was used before it was guarded`(isRegisteredFirst: Bool, isUsed: Bool)
         async throws
     {
         try await self.shop.withApp(hasDatabase: isRegisteredFirst) { app in
@@ -32,12 +32,14 @@ struct CompatibilityTests {
                 try await app.db.pay()
                 try await app.loaderDB.pay()
             }
-            try await app.asyncBoot()
-            try await app.db.pay()
+            if isUsed, !isRegisteredFirst {
+                let error = await #expect(throws: LockError.self) { try await app.asyncBoot() }
+                #expect(error?.message.contains("the database psql was used before Holdfast could guard it") == true)
+            } else {
+                try await app.asyncBoot()
+                try await app.db.pay()
+            }
         }
-        let warnings = self.shop.log.values.filter { $0.contains("before Holdfast could guard it") }
-        #expect(warnings.count == (isUsed && !isRegisteredFirst ? 1 : 0))
-        #expect(warnings.allSatisfy { $0.contains("the database psql ") })
         #expect(!self.shop.hasLogged("with this version of Vapor"))
     }
 

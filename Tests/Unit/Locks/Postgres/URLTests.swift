@@ -40,6 +40,16 @@ struct URLTests {
     }
 
     @Test(arguments: [
+        ("sslmode=require", true), ("sslmode=verify-ca", true), ("ssl=true", true),
+        ("sslmode=require&sslmode=disable", false),
+        ("sslmode=prefer", false), ("sslmode=require&tlsmode=disable", false),
+    ])
+    func `for Vapor, a URL that requires TLS verifies the server`(settings: String, verifies: Bool) throws {
+        let endpoint = try PostgresURL(PostgresURL.verifyingServer("postgres://db/x?\(settings)")).endpoint
+        #expect(endpoint.url.contains("sslmode=verify-full") == verifies, "\(endpoint)")
+    }
+
+    @Test(arguments: [
         ("sslmode=verify-full", true), ("sslmode=verify-full&sslrootcert=system", true),
         ("sslmode=verify-full&sslrootcert=own.crt", false), ("sslmode=verify-full&service=shop", false),
         ("sslmode=verify-ca", false), ("sslmode=require", false),
