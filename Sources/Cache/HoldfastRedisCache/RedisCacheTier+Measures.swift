@@ -29,9 +29,11 @@ extension RedisCacheTier: MeasuredTier {
         case .ends(let left): .ends(left)
         }
     }
+}
 
+extension RedisCacheTier: RetainingTier {
     /// Asks the masters of the keys each time, because their policy can change while they run.
-    package func requireNoEviction(of keys: [String], in namespace: String) async throws {
+    package func retain(_ keys: [String], in namespace: String) async throws {
         let names = self.keys(namespace)
         let slots = keys.prefix(self.isCluster ? keys.count : 1).map { RedisSlot(of: names.entry($0)) }
         let policies = try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in

@@ -117,6 +117,7 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
         var traits = TierTraits(server: self) { server in
             server.counter = self
             server.gauge = self
+            server.retention = self
             server.trimmer = self
         }
         traits.readsVersions = true

@@ -35,7 +35,8 @@ public final class MemoryCacheTier: CacheTier {
     package let tier: MemoryTier
 
     /// It evicts only what a test tells it to, so it takes the records of idempotency keys.
-    public var traits: TierTraits { TierTraits(server: self) { $0.neverEvicts = true } }
+    public var traits: TierTraits { TierTraits(server: self) { $0.retention = self.tier } }
+
     private let gate: FaultGate
     private let calls = Mutex(Counts())
 

@@ -6,9 +6,6 @@ package protocol MeasuredTier: CacheTier {
     func memory() async throws -> [TierMemory]
     /// Returns how long the server keeps a key, whatever it holds; `nil` if it does not have the key.
     func lifetime(of key: String, in namespace: String) async throws -> KeyRemainder?
-
-    /// Throws `tierRefused` unless the servers of some keys say that they evict nothing.
-    func requireNoEviction(of keys: [String], in namespace: String) async throws
 }
 
 /// The memory of the servers of a tier, with the data of all their clients.

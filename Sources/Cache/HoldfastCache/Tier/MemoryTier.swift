@@ -82,6 +82,9 @@ package final class MemoryTier: CacheTier {
         var absent: UInt64 = 0
         var slots: [SlotKey: Slot] = [:]
         var namespaces: [[UInt8]: Namespace] = [:]
+        /// The namespaces of which nothing is evicted, and their bytes at the last sweep.
+        var retained: Set<[UInt8]> = []
+        var retainedSize = 0
 
         /// Returns the next version or generation, which is higher than all previous ones, even if they have expired.
         mutating func next() -> UInt64 {
@@ -137,8 +140,15 @@ package final class MemoryTier: CacheTier {
                 self.namespaces[name] = known
             }
             self.slots = self.slots.filter { $0.value.end > now }
-            let sizes = self.slots.map {
-                (version: $1.version, size: overhead + $0.key.count + ($1.payload?.count ?? 0))
+            var sizes: [(version: UInt64, size: Int)] = []
+            self.retainedSize = 0
+            for (name, slot) in self.slots {
+                let size = overhead + name.key.count + (slot.payload?.count ?? 0)
+                if self.retained.contains(name.namespace) {
+                    self.retainedSize += size
+                } else {
+                    sizes.append((slot.version, size))
+                }
             }
             excess = sizes.reduce(excess) { $0 + $1.size }
             guard excess > 0 else { return }
@@ -147,7 +157,9 @@ package final class MemoryTier: CacheTier {
                 newestDropped = version
                 excess -= size
             }
-            self.slots = self.slots.filter { $0.value.version > newestDropped }
+            self.slots = self.slots.filter {
+                $0.value.version > newestDropped || self.retained.contains($0.key.namespace)
+            }
             self.absent = self.next()
         }
     }
@@ -355,7 +367,7 @@ extension MemoryTier: TagTrimmingTier {
     package var traits: TierTraits {
         TierTraits(server: self) { server in
             server.isInProcess = true
-            server.neverEvicts = true
+            server.retention = self
             server.trimmer = self
         }
     }
@@ -374,6 +386,19 @@ extension MemoryTier: TagTrimmingTier {
                 known.tags[tag] = nil
             }
             return nil
+        }
+    }
+}
+
+extension MemoryTier: RetainingTier {
+    /// Exempts the namespace from eviction, while all such namespaces take less than half of the maximum size.
+    package func retain(_ keys: [String], in namespace: String) throws {
+        let hasRoom = self.state.withLock { state in
+            state.retained.insert(Array(namespace.utf8))
+            return state.retainedSize < state.maximumSize / 2
+        }
+        guard hasRoom else {
+            throw CacheError(.tierUnavailable, "the memory tier is full of records that have not expired")
         }
     }
 }

@@ -1,5 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+/// A tier that can keep entries until they expire, even when it is full.
+package protocol RetainingTier: Sendable {
+    /// Throws `tierRefused` unless the tier will evict none of some keys.
+    func retain(_ keys: [String], in namespace: String) async throws
+}
+
 extension CacheTier {
     /// Throws `tierRefused` unless the servers are known to keep some keys until they expire.
     package func requireRetention(of keys: [String], in namespace: String) async throws {
@@ -8,11 +14,11 @@ extension CacheTier {
             let indices = Set(keys.map { sharded.shardIndex(of: $0, in: namespace) })
             servers = indices.flatMap { sharded.shards[$0].tier.traits.servers }
         }
-        for server in servers where !server.neverEvicts {
-            guard let gauge = server.gauge else {
+        for server in servers {
+            guard let retention = server.retention else {
                 throw CacheError.evictsRecords(because: "the \(server.tier.name) tier can evict them")
             }
-            try await gauge.requireNoEviction(of: keys, in: namespace)
+            try await retention.retain(keys, in: namespace)
         }
     }
 }

@@ -16,14 +16,14 @@ public struct TierTraits: Sendable {
         package var gauge: (any MeasuredTier)?
         /// Forgets the generations of tags that no entry needs any more.
         package var trimmer: (any TagTrimmingTier)?
+        /// Promises to evict nothing; `nil` if it cannot.
+        package var retention: (any RetainingTier)?
         /// Keeps it within a limit of size.
         package var sizeLimit: (any SizeLimitedTier)?
         /// Whether its keys belong to another program, so that Holdfast keeps no records of its own there.
         package var hasForeignKeys = false
         /// Whether it is the memory of this process.
         package var isInProcess = false
-        /// Whether it keeps each entry until that expires, whatever its settings are.
-        package var neverEvicts = false
     }
 
     /// The tiers that keep the entries: all shards, and the primary of a fallback tier.

@@ -192,6 +192,25 @@ struct PaysOnceTests {
         }
     }
 
+    @Test func `a full tier in memory evicts no record, and refuses keys when only records are left`() async throws {
+        let tier = MemoryTier(maximumSize: 100_000)
+        try await self.withShop(HoldfastPersistDriver(tier)) { client, _ async throws in
+            #expect(try await client.pay("10 EUR", key: "a").status == .ok)
+            for number in 0..<100 {
+                let entry = TierWrite(
+                    key: "\(number)",
+                    payload: Array(repeating: 1, count: 5000),
+                    timeToLive: .seconds(60)
+                )
+                _ = try tier.write([entry], in: "reports")
+            }
+            var statuses: Set<HTTPResponse.Status> = []
+            for number in 0..<200 { statuses.insert(try await client.pay("10 EUR", key: "\(number)").status) }
+            #expect(statuses == [.ok, .serviceUnavailable])
+            #expect(try await client.pay("10 EUR", key: "a").headers[PaymentClient.replayed] == "true")
+        }
+    }
+
     @Test func `a tier that does not say whether it evicts takes no key`() async throws {
         try await self.withShop(HoldfastPersistDriver(OwnTier())) { client, _ async throws in
             #expect(try await client.pay("10 EUR", key: "a").text.contains("the own tier can evict"))

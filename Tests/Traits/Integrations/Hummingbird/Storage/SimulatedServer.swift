@@ -98,7 +98,6 @@ final class SimulatedServer: RestartableTier, MeasuredTier {
     // MARK: - CacheTier
 
     func run() {}
-    func requireNoEviction(of keys: [String], in namespace: String) {}
     func lifetime(of key: String, in namespace: String) -> KeyRemainder? { nil }
 
     func memory() -> [TierMemory] {
