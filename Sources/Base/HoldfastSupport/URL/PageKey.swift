@@ -6,12 +6,13 @@ import HoldfastCore
 package enum PageKey {
     /// Returns what the keys for a path begin with, whatever their host, query and headers are.
     ///
-    /// - Parameter url: A path, or a URL with a scheme.
+    /// - Parameter url: A path, or a URL with or without its scheme.
     /// - Returns: Half of a SHA-256 hash of the path, and a slash.
     package static func prefix(of url: String) -> String {
         var path = url.prefix { $0 != "?" && $0 != "#" }
-        if !path.hasPrefix("/"), let scheme = path.firstRange(of: "://") {
-            path = path[scheme.upperBound...].drop { $0 != "/" }
+        if !path.hasPrefix("/") {
+            let host = path.firstRange(of: "://")?.upperBound ?? path.startIndex
+            path = path[host...].drop { $0 != "/" }
         }
         // The client of the cache normalizes escapes, and a server does not.
         let decoded = PercentEncoding.decode(path) ?? String(path)

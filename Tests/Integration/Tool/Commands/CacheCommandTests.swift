@@ -91,6 +91,20 @@ struct CacheCommandTests {
         }
     }
 
+    @Test func `an operator finds and removes the responses for a URL`() async throws {
+        let stage = try await CacheStage()
+        let keys = ["/products/42", "/products/43"].map { PageKey.prefix(of: $0) + "variant" }
+        let url = "https://shop.example/products/42?page=2"
+        try await stage.withCache { cache in
+            for key in keys { try await cache.set("page", for: key) }
+            let listed = try await stage.run("ls", stage.cache, "--url", url, "--format", "jsonl").output
+            #expect(keys.map { listed.contains($0.prefix(32)) } == [true, false])
+            #expect(try await stage.run("invalidate", stage.cache, "--url", url).status == 0)
+            try await eventually { try await cache.get(keys[0]) == nil }
+            #expect(try await cache.get(keys[1]) == "page")
+        }
+    }
+
     @Test("services use an expired entry if a load fails")
     func expired() async throws {
         let stage = try await CacheStage()

@@ -17,6 +17,7 @@ package struct CacheListCommand: AsyncParsableCommand {
             Examples:
               holdfast cache ls products
               holdfast cache ls products eu/ --limit 20
+              holdfast cache ls pages --url https://shop.example/products/42
               holdfast cache ls products --format jsonl | jq -r 'select(.age_s > 3600).key'
 
             The command scans all keys of the server in small steps, which takes long if there are many. Entries are \
@@ -34,6 +35,8 @@ package struct CacheListCommand: AsyncParsableCommand {
 
     @OptionGroup var target: CacheTarget
     @Argument(help: "The beginning of the keys to list.") var prefix = ""
+    @Option(name: .long, help: "List the HTTP responses for the path of this URL, with any host and query.")
+    var url: String?
     @Option(
         name: .long,
         help: ArgumentHelp(
@@ -55,6 +58,10 @@ package struct CacheListCommand: AsyncParsableCommand {
         guard (self.limit ?? 0) >= 0 else {
             throw CommandFailure(ExitStatus.configuration, message: "--limit must be 0 or more")
         }
+        guard self.url == nil || self.prefix.isEmpty else {
+            throw CommandFailure(ExitStatus.configuration, message: "give either a prefix or --url")
+        }
+        let prefix = self.url.map(PageKey.prefix) ?? self.prefix
         let cache = try self.target.open()
         try await cache.parts.redis?.refuseNode()
         let limit = self.limit ?? (self.output.format == .table ? Self.tableLimit : 0)
@@ -62,7 +69,7 @@ package struct CacheListCommand: AsyncParsableCommand {
         var cursor: String?
         var batch = TierInspector.Batch()
         repeat {
-            let page = try await cache.parts.tier.keys(in: self.target.namespace, prefix: self.prefix, after: cursor)
+            let page = try await cache.parts.tier.keys(in: self.target.namespace, prefix: prefix, after: cursor)
             var rest = page.keys[...]
             while !rest.isEmpty, !list.isFull {
                 let found = try await cache.inspector.inspect(Array(rest.prefix(batch.size)))

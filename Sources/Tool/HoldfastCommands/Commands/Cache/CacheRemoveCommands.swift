@@ -73,12 +73,13 @@ package struct CacheInvalidateCommand: AsyncParsableCommand {
     /// The name and the help text.
     package static let configuration = CommandConfiguration(
         commandName: "invalidate",
-        abstract: "Invalidate a key, a tag, a prefix or the whole cache.",
+        abstract: "Invalidate a key, a tag, a prefix, a URL or the whole cache.",
         discussion: """
             Examples:
               holdfast cache invalidate products --tag shop/7
               holdfast cache invalidate products --prefix eu/
               holdfast cache invalidate products --key 42 --expire
+              holdfast cache invalidate pages --url https://shop.example/products/42
               holdfast cache invalidate products --all --yes
 
             Services do not use the entries any more. This takes the same time for any number of entries; the server \
@@ -89,7 +90,7 @@ package struct CacheInvalidateCommand: AsyncParsableCommand {
             while they load a new value, or if the load fails. If the service that wrote the entry does not allow \
             stale values, or the entry is encrypted or signed, it is removed.
 
-            An encrypted cache needs --key-file for --key and --tag, and refuses --prefix.
+            An encrypted cache needs --key-file for --key and --tag, and refuses --prefix and --url.
             """
     )
 
@@ -100,6 +101,8 @@ package struct CacheInvalidateCommand: AsyncParsableCommand {
     var tag: String?
     @Option(name: .long, help: ArgumentHelp("Invalidate all keys that begin with this text.", valueName: "text"))
     var prefix: String?
+    @Option(name: .long, help: "Invalidate the HTTP responses for the path of this URL, with any host and query.")
+    var url: String?
     @Flag(name: .long, help: "Invalidate the whole cache.")
     var all = false
     @Flag(name: .long, help: "With --key: make the entry stale instead of removing it.")
@@ -115,8 +118,8 @@ package struct CacheInvalidateCommand: AsyncParsableCommand {
 
     /// Rejects options that cannot be combined.
     package func validate() throws {
-        let given = [self.key != nil, self.tag != nil, self.prefix != nil, self.all].count { $0 }
-        guard given == 1 else { throw ValidationError("use exactly one of --key, --tag, --prefix and --all") }
+        let given = [self.key != nil, self.tag != nil, self.prefix != nil, self.url != nil, self.all].count { $0 }
+        guard given == 1 else { throw ValidationError("use exactly one of --key, --tag, --prefix, --url and --all") }
         guard !self.expire || self.key != nil else { throw ValidationError("--expire can only be used with --key") }
         guard self.prefix != "" else { throw ValidationError("an empty prefix matches all keys; use --all instead") }
         guard self.tag != "" else { throw ValidationError("a tag must have 1 to \(CacheLimits.maximumTag) bytes") }
@@ -168,7 +171,7 @@ package struct CacheInvalidateCommand: AsyncParsableCommand {
         let details: [String: String]
         if let tag = self.tag {
             (scope, details) = (.tag(tag), ["tag": tag])
-        } else if let prefix = self.prefix {
+        } else if let prefix = self.prefix ?? self.url.map(PageKey.prefix) {
             (scope, details) = (.prefix(prefix), ["prefix": prefix])
         } else {
             (scope, details) = (.all, ["all": "true"])

@@ -22,7 +22,7 @@ struct PageKeyTests {
         }
     }
 
-    @Test(arguments: ["/caf%C3%A9", "/café?page=3", "https://shop.example:8443/caf%c3%a9#top"])
+    @Test(arguments: ["/caf%C3%A9", "shop.example/café?page=3", "https://shop.example:8443/caf%c3%a9#top"])
     func `a URL selects all pages of its path, and no others`(url: String) async throws {
         let server = try PageServer()
         let paths = ["/caf%C3%A9", "/caf%C3%A9?page=2", "/caf%C3%A9/menu"]
