@@ -4,6 +4,7 @@
 public import HoldfastCache
 public import HoldfastCore
 public import HoldfastHTTP
+import HoldfastSupport
 import HoldfastWeb
 public import Hummingbird
 import Logging
@@ -85,7 +86,7 @@ extension HTTPResponseError {
         context.logger.log(
             level: self.status == .internalServerError ? .error : .debug,
             "\(message)",
-            metadata: ["error": "\(self)"]
+            metadata: ["error": "\(ErrorText.forLog(self))"]
         )
         var error = HTTPError(self.status, message: message)
         error.headers[.retryAfter] = retryAfter.map { String($0) }

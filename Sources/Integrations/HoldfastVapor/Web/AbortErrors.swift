@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Vapor
+import HoldfastSupport
 public import HoldfastCache
 public import HoldfastCore
 public import Vapor
@@ -32,7 +33,9 @@ extension NotFound: AbortError {
 struct ErrorLog: Middleware {
     func respond(to request: Request, chainingTo next: any Responder) -> EventLoopFuture<Response> {
         let response = next.respond(to: request)
-        response.whenFailure { if $0 is LockError || $0 is CacheError { request.logger.warning("\($0)") } }
+        response.whenFailure {
+            if $0 is LockError || $0 is CacheError { request.logger.warning("\(ErrorText.forLog($0))") }
+        }
         return response
     }
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird || Vapor
+import HoldfastSupport
 import HTTPTypes
 import HoldfastCache
 import HoldfastCore
@@ -137,12 +138,18 @@ struct IdempotencyRecord: Sendable {
         do {
             return try await call()
         } catch  where error is DecodingError || (error as? CacheError)?.code == .undecodable {
-            self.logger.error("the response to an Idempotency-Key cannot be decoded", metadata: ["error": "\(error)"])
+            self.logger.error(
+                "the response to an Idempotency-Key cannot be decoded",
+                metadata: ["error": "\(ErrorText.forLog(error))"]
+            )
             throw Rejection(.internalServerError, message: "the stored response to this Idempotency-Key cannot be read")
         } catch let refusal as CacheError where refusal.underlying is UnsafeStore {
             throw refusal
         } catch  where !(error is CancellationError) {
-            self.logger.warning("the store of idempotency keys has failed", metadata: ["error": "\(error)"])
+            self.logger.warning(
+                "the store of idempotency keys has failed",
+                metadata: ["error": "\(ErrorText.forLog(error))"]
+            )
             throw Rejection.unavailable("requests cannot be looked up or recorded")
         }
     }
@@ -194,7 +201,10 @@ struct IdempotencyRecord: Sendable {
             // The reply to an earlier write was lost, or a process that ignores attempts has handled the request too.
             if !isNew { return await self.storedInstead() }
         } catch {
-            self.logger.error("response to an Idempotency-Key not stored", metadata: ["error": "\(error)"])
+            self.logger.error(
+                "response to an Idempotency-Key not stored",
+                metadata: ["error": "\(ErrorText.forLog(error))"]
+            )
         }
         return nil
     }

@@ -122,7 +122,10 @@ package final class RequestCompletion: Sendable {
         do {
             if try await slots.attempt.apply(.discard) { self.isWithdrawn.store(true, ordering: .relaxed) }
         } catch {
-            self.record.logger.warning("a repeat would be refused after a crash", metadata: ["error": "\(error)"])
+            self.record.logger.warning(
+                "a repeat would be refused after a crash",
+                metadata: ["error": "\(ErrorText.forLog(error))"]
+            )
         }
     }
 
@@ -192,7 +195,7 @@ package final class RequestCompletion: Sendable {
         case .failure(let error):
             self.record.logger.warning(
                 "a handler has thrown after its commit",
-                metadata: ["error": "\(ErrorText.detailed(error))"]
+                metadata: ["error": "\(ErrorText.forLog(error))"]
             )
             return try kept.response()
         }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird || Vapor
+import HoldfastSupport
 import HoldfastCache
 package import Logging
 import Synchronization
@@ -85,7 +86,7 @@ package final class SessionStore: Sendable {
         do {
             try await self.values.prolong(key: id, to: self.lifetime, ifLeftIsAtMost: self.renewalThreshold)
         } catch {
-            logger.warning("a session was not renewed", metadata: ["error": "\(error)"])
+            logger.warning("a session was not renewed", metadata: ["error": "\(ErrorText.forLog(error))"])
         }
     }
 }

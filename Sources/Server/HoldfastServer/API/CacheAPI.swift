@@ -17,8 +17,8 @@ public import Hummingbird
 /// router.addRoutes(CacheAPI(CacheOperator(tier: tier, bus: bus), audit: audit).routes(), atPath: "/v1")
 /// ```
 ///
-/// Each caller gets the caches that its rules name. Without ``AccessControl``, the routes show no values and change
-/// nothing.
+/// Each caller gets the caches that its rules name. Without ``AccessControl``, the routes answer only this machine,
+/// show no values and change nothing.
 public final class CacheAPI: Sendable {
     private let caches: TierOperator?
     private let limits: RequestLimits?
