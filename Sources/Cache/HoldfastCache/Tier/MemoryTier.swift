@@ -86,6 +86,11 @@ package final class MemoryTier: CacheTier {
         var retained: Set<[UInt8]> = []
         var retainedSize = 0
 
+        /// Returns the version of the keys of a namespace that have no slot.
+        func absentVersion(in namespace: String) -> UInt64 {
+            self.absent > 0 && self.retained.contains(Array(namespace.utf8)) ? 0 : self.absent
+        }
+
         /// Returns the next version or generation, which is higher than all previous ones, even if they have expired.
         mutating func next() -> UInt64 {
             self.last += 1
@@ -228,7 +233,7 @@ package final class MemoryTier: CacheTier {
                     .map { slot in
                         let age = slot.writtenAt.duration(to: now)
                         return TierEntry(payload: slot.payload, version: slot.version, age: age)
-                    } ?? TierEntry(payload: nil, version: state.absent)
+                    } ?? TierEntry(payload: nil, version: state.absentVersion(in: namespace))
             }
             let known = state.namespaces[Array(namespace.utf8)] ?? Namespace()
             var generations = TierMarks(current: known.current, all: known.all)
@@ -261,8 +266,8 @@ package final class MemoryTier: CacheTier {
                             version: was.version
                         )
                         if baseVersion == nil { return .refused(version: was.version) }
-                    } else if version < state.absent {
-                        return .refused(version: state.absent)
+                    } else if version < state.absentVersion(in: namespace) {
+                        return .refused(version: state.absentVersion(in: namespace))
                     }
                 }
                 let version = state.next()

@@ -45,15 +45,15 @@ package final class UploadBudget: Sendable {
         return try await work(share)
     }
 
-    /// Returns whether there was room.
+    /// Returns whether there was room; if not, the old bytes are free at once, so that one of several uploads gets through.
     fileprivate func resize(from old: Int, to new: Int) -> Bool {
         let before = Self.bytes(ofBody: old)
         let after = Self.bytes(ofBody: new)
         return self.used.withLock { used in
-            let small = used.small - before.small + after.small
-            let large = used.large - before.large + after.large
-            guard small <= Self.limit.small, large <= Self.limit.large else { return false }
-            used = Bytes(small: small, large: large)
+            used = Bytes(small: used.small - before.small, large: used.large - before.large)
+            let wanted = Bytes(small: used.small + after.small, large: used.large + after.large)
+            guard wanted.small <= Self.limit.small, wanted.large <= Self.limit.large else { return false }
+            used = wanted
             return true
         }
     }
@@ -90,9 +90,9 @@ package final class UploadShare: Sendable {
     private func grow(to new: Int) throws(Rejection) {
         let hasRoom = self.size.withLock { size in
             guard new > size else { return true }
-            guard self.budget.resize(from: size, to: new) else { return false }
-            size = new
-            return true
+            let hasRoom = self.budget.resize(from: size, to: new)
+            size = hasRoom ? new : 0
+            return hasRoom
         }
         guard hasRoom else { throw .unavailable("the server is receiving too many large requests") }
     }

@@ -135,13 +135,16 @@ struct SharingTests {
             Origin.Answer(headers: Self.fresh, body: "\(request.number)")
         } body: { _, url async throws in
             let old = StoredResponse(HTTPResponse(status: .ok), body: ByteBuffer(), to: [:], received: Date())
-            let options = bench.shared.options.with { $0.tags = ["\(url)/a"] }
-            try await bench.shared.set(CachedResponse(.response(old)), for: "\(url)/a", options: options)
+            // The key and the tag of 0.7.
+            let key = "\(url)/a#" + Credentials.digest(of: ["\(url)/a", ""])
+            let tag = "holdfast:page:\(Credentials.digest(of: ["\(url)/a"]).prefix(4))"
+            let options = bench.shared.options.with { $0.tags = [tag] }
+            try await bench.shared.set(CachedResponse(.response(old)), for: key, options: options)
             #expect(try await bench.send("\(url)/a").text == "1")
             _ = try await bench.send("\(url)/a", method: .PUT)
-            #expect(try await bench.shared.get("\(url)/a") == nil)
+            #expect(try await bench.shared.get(key) == nil)
             #expect(try await bench.send("\(url)/a").text == "3")
-            try await bench.shared.invalidate(tag: "\(url)/a")
+            try await bench.shared.invalidate(tag: tag)
             #expect(try await bench.send("\(url)/a").text == "4")
         }
     }

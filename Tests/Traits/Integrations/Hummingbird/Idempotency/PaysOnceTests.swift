@@ -29,38 +29,6 @@ struct PaysOnceTests {
         }
     }
 
-    /// A tier of the user, which says nothing about its server.
-    private struct OwnTier: CacheTier {
-        let base = MemoryCacheTier()
-        let name = "own"
-
-        func run() async throws {}
-
-        func read(_ keys: [String], in namespace: String) async throws -> TierReading {
-            try await self.base.read(keys, in: namespace)
-        }
-
-        func write(_ writes: [TierWrite], in namespace: String) async throws -> [TierWriteReply] {
-            try await self.base.write(writes, in: namespace)
-        }
-
-        func remove(_ keys: [String], in namespace: String, keepFor: Duration) async throws -> [UInt64] {
-            try await self.base.remove(keys, in: namespace, keepFor: keepFor)
-        }
-
-        func invalidate(_ scope: InvalidationScope, in namespace: String, keepFor: Duration) async throws -> UInt64 {
-            try await self.base.invalidate(scope, in: namespace, keepFor: keepFor)
-        }
-
-        func marks(of tags: [String], in namespace: String) async throws -> [UInt64] {
-            try await self.base.marks(of: tags, in: namespace)
-        }
-
-        func keys(in namespace: String, prefix: String, after cursor: String?) async throws -> TierKeyPage {
-            try await self.base.keys(in: namespace, prefix: prefix, after: cursor)
-        }
-    }
-
     private struct Declined: Error {}
 
     private let runs = Collector<Int>()
@@ -212,8 +180,8 @@ struct PaysOnceTests {
     }
 
     @Test func `a tier that does not say whether it evicts takes no key`() async throws {
-        try await self.withShop(HoldfastPersistDriver(OwnTier())) { client, _ async throws in
-            #expect(try await client.pay("10 EUR", key: "a").text.contains("the own tier can evict"))
+        try await self.withShop(HoldfastPersistDriver(OpaqueTier(base: MemoryCacheTier()))) { client, _ async throws in
+            #expect(try await client.pay("10 EUR", key: "a").text.contains("the opaque tier can evict"))
         }
         #expect(self.runs.values == [])
     }

@@ -21,7 +21,7 @@ struct RestartTests {
         let listeners = try self.listeners
         try await withHoldfast(url: self.server.url + "?timeout=60s") { service in
             let driver = try service.persistDriver()
-            try await eventually { try self.listeners > listeners }
+            try await eventually { try !self.listeners.isSubset(of: listeners) }
             // The reply to the subscription has arrived once a later message has.
             try await driver.remove(key: "first use")
             try await driver.remove(key: "first use")
@@ -29,8 +29,14 @@ struct RestartTests {
         }
     }
 
-    private var listeners: Int {
-        get throws { try self.server.execute("CLIENT", "LIST", "TYPE", "pubsub").split(separator: "\n").count }
+    /// The ids of the connections that have a subscription.
+    private var listeners: Set<Substring> {
+        get throws {
+            let fields = try self.server.execute("CLIENT", "LIST", "TYPE", "pubsub").split(
+                whereSeparator: \.isWhitespace
+            )
+            return Set(fields.filter { $0.hasPrefix("id=") })
+        }
     }
 
     private func remove(_ removal: Removal, with driver: HoldfastPersistDriver) async throws {

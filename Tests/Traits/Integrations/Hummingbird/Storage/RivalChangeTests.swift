@@ -69,7 +69,7 @@ final class RivalChangeTests: Sendable {
     @Test(arguments: Store.allCases)
     func `an earlier value that is copied while all values are removed stays removed`(in store: Store) async throws {
         let tier = try await self.makeTier(store)
-        try await HoldfastPersistDriver(ForwardingTier(inner: tier)).create(key: "code", value: 7)
+        try await HoldfastPersistDriver(OpaqueTier(base: tier)).create(key: "code", value: 7)
         let slow = try await PausingTier(self.makeTier(store), after: .read)
         async let value = HoldfastPersistDriver(slow).get(key: "code", as: Int.self)
         await slow.waitForPause()

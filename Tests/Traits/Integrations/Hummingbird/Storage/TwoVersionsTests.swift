@@ -28,7 +28,7 @@ struct TwoVersionsTests {
         switch version {
         case .released: ReleasedDriver(tier)
         case .present: try HoldfastPersistDriver(tier)
-        case .withoutTable: try HoldfastPersistDriver(ForwardingTier(inner: tier))
+        case .withoutTable: try HoldfastPersistDriver(OpaqueTier(base: tier))
         }
     }
 
