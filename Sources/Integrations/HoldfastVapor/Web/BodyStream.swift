@@ -49,7 +49,7 @@ struct BodyStream: Sendable {
         var chunks = self.request.body.makeAsyncIterator()
         let body = try await share.read(upTo: limit) { try await chunks.next(isolation: #isolation) }
         guard body.readableBytes <= limit else { return nil }
-        return try await self.streaming({ body }) { try await self.request.body.collect(max: nil).get() }
+        return try await self.streaming({ body }, to: { try await self.request.body.collect(max: nil).get() })
     }
 
     /// Calls a handler while the collected body is a stream again.
