@@ -51,7 +51,11 @@ struct Shop: Sendable {
         #expect(try await self.server.execute(statement).count == 1)
     }
 
-    func endTransactions() async throws { try await self.endSessions(where: "state = 'idle in transaction'") }
+    /// Ends the open transaction, but not the one that holds the advisory lock of a migration.
+    func endTransactions() async throws {
+        let ofAdvisoryLock = "SET LOCAL idle_in_transaction_session_timeout = 0"
+        try await self.endSessions(where: "state = 'idle in transaction' AND query <> '\(ofAdvisoryLock)'")
+    }
 
     func locksHeld(in app: Application) async throws -> Int {
         var count = 0
