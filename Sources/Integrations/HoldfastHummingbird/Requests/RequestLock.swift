@@ -20,7 +20,7 @@ public import Hummingbird
 /// lock, and the client gets status 503. `Lease.ofRequest` provides the lease and its fencing token.
 ///
 /// The lock is released when the handler has returned, and the code that writes the body of its response has ended. A
-/// client that reads nothing of a stream for the time of the lease loses its connection.
+/// client that keeps one write of a stream waiting for the time of the lease loses its connection.
 ///
 /// The body of the request is read before the lock, up to `maxUploadSize`. The handler reads the rest of a larger one, and
 /// gets status 408 if the client sends nothing for the time of the lease.

@@ -103,6 +103,40 @@ struct RestartTests {
         }
     }
 
+    @Test func `a replica that cannot know waits for one that can`() async throws {
+        let url = self.server.url + "?timeout=60s"
+        try await self.withReplica { driver in
+            try await driver.create(key: "hbs.ada", value: 1, expires: .seconds(3600))
+            try self.server.execute("SAVE")
+            self.server.kill()
+            // The pauses of the running replica between its attempts to connect grow meanwhile.
+            try await Task.sleep(for: .seconds(1))
+            try await self.server.start()
+            #expect(try await HoldfastService(url: url).persistDriver().get(key: "hbs.ada", as: Int.self) == 1)
+        }
+    }
+
+    @Test func `a replica notices that a failover has lost the logout of one that has gone`() async throws {
+        let successor = try await RedisServer()
+        try await self.withReplica { survivor in
+            try await survivor.create(key: "hbs.ada", value: 1, expires: .seconds(3600))
+            try await self.replicate(self.server, on: successor)
+            try await self.withReplica { try await $0.remove(key: "hbs.ada") }
+            // The address then has the data of the successor, from before the logout.
+            try await self.replicate(successor, on: self.server)
+            try self.server.execute("CLIENT", "KILL", "TYPE", "pubsub")
+            try await eventually { try await survivor.get(key: "hbs.ada", as: Int.self) == nil }
+        }
+    }
+
+    /// Gives a server the data of another one, and makes it a master.
+    private func replicate(_ source: RedisServer, on target: RedisServer) async throws {
+        try source.execute("CONFIG", "SET", "repl-diskless-sync-delay", "0")
+        try target.execute("REPLICAOF", "127.0.0.1", "\(source.port)")
+        try await eventually { try target.execute("INFO", "replication").contains("master_link_status:up") }
+        try target.execute("REPLICAOF", "NO", "ONE")
+    }
+
     @Test func `an append-only file keeps the sessions without any replica`() async throws {
         let server = try await RedisServer(arguments: ["--appendonly", "yes"])
         let url = server.url + "?timeout=60s"
