@@ -189,4 +189,9 @@ public enum StoreSignal: Sendable, Hashable {
     ///
     /// The leases continue until their deadlines.
     case doubted
+    /// Another server has taken over, or the server has started again, so that the latest grants may be missing.
+    ///
+    /// A store sends this before it returns any reply of the new server. The number is that of
+    /// ``LockStore/server(of:)``. The holders then check their leases at once, and requests wait until they have.
+    case serverReplaced(server: Int)
 }

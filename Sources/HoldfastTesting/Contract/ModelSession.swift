@@ -331,7 +331,7 @@ struct ModelSession {
         case .revokeRequested: !self.isTied
         // The requests of the model do not accept hand-overs without a claim.
         case .handedOver: true
-        case .check, .interrupted, .doubted: false
+        case .check, .interrupted, .doubted, .serverReplaced: false
         }
     }
 
@@ -340,7 +340,7 @@ struct ModelSession {
         case .granted(let id), .handedOver(let id, _, since: _), .lost(let id, _), .revokeRequested(let id),
             .check(let id, after: _):
             id
-        case .interrupted, .doubted: nil
+        case .interrupted, .doubted, .serverReplaced: nil
         }
     }
 

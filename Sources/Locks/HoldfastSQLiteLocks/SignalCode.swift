@@ -32,7 +32,7 @@ enum SignalCode {
             Self.bytes(kind: 3, id: id, number: 0)
         case .revokeRequested(let id): Self.bytes(kind: 4, id: id, number: 0)
         case .interrupted: Self.bytes(kind: 5, id: RequestID(high: 0, low: 0), number: 0)
-        case .doubted: Self.bytes(kind: 6, id: RequestID(high: 0, low: 0), number: 0)
+        case .doubted, .serverReplaced: Self.bytes(kind: 6, id: RequestID(high: 0, low: 0), number: 0)
         }
     }
 

@@ -350,6 +350,7 @@ final class Engine: Sendable {
             for id in self.state.withLock({ Array($0.waiting.keys) }) {
                 self.wake(id, by: self.now.advanced(by: self.identifiers.jitter(upTo: Self.interruptionSpread)))
             }
+        case .serverReplaced: break
         case .doubted:
             self.noteSilence()
             for core in self.state.withLock({ Array($0.leases.values) }) { core.doubt() }

@@ -291,6 +291,8 @@ public final class RedisQuorumLockStore: LockStore {
             _ = self.requests.withLock { $0.remove(id) }
             self.handlers.emit(signal)
         case .revokeRequested, .interrupted, .doubted: self.handlers.emit(signal)
+        // The majority has the locks, and the restart guard keeps that server from voting.
+        case .serverReplaced: break
         }
     }
 }
