@@ -233,6 +233,8 @@ public struct Grant: Sendable, Hashable, Codable, Identifiable {
     public let lease: Duration
     /// The deadline until which the holder can rely on the lock, unless it is renewed.
     public let validUntil: ContinuousClock.Instant
+    /// Whether this describes a lock that a process still renews; `nil` if not, as in all grants of 0.7.
+    package var isAttached: Bool?
 
     /// Creates a grant.
     ///
@@ -264,6 +266,13 @@ public struct Grant: Sendable, Hashable, Codable, Identifiable {
 
     /// The key with which a store finds this grant.
     public var key: GrantKey { GrantKey(id: self.id, resource: self.resource) }
+
+    /// The same grant, for a lock that no process renews.
+    package var detached: Grant {
+        var grant = self
+        grant.isAttached = nil
+        return grant
+    }
 }
 
 extension LockRequest {

@@ -41,7 +41,8 @@ public protocol LockStore: Sendable {
     /// Releases a lock and hands it over to the next waiter in the same round trip.
     ///
     /// - Parameter grant: The grant.
-    /// - Returns: The result. A store never returns ``ReleaseReply/unknown``, which is reserved for the engine.
+    /// - Returns: The result; ``ReleaseReply/unknown`` if the store has repeated the call and cannot tell whether the
+    ///   first copy released the lock.
     /// - Throws: ``LockError``. If the release did not take effect, the lease expires on its own.
     func release(_ grant: GrantKey) async throws -> ReleaseReply
 

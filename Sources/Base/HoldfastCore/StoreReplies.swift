@@ -109,7 +109,7 @@ public enum ReleaseReply: String, Sendable, Hashable, Codable {
     ///
     /// Nothing was changed, and the present holder is not affected.
     case alreadyLost
-    /// The store did not answer.
+    /// The store did not answer, or its first answer was lost.
     ///
     /// If the release did not take effect, the lease expires on its own.
     case unknown

@@ -56,7 +56,8 @@ public struct LockOptions: Sendable, Hashable {
     public var atMost: Duration?
     /// Whether a scoped call such as `withLock` waits until the store has confirmed the release; on by default.
     ///
-    /// If it is off, the call starts the release and returns, which saves it a round trip. Other processes, and
+    /// If it is off, the call starts the release and returns. That saves a round trip, but the call then succeeds even
+    /// if the release finds that the lock was lost. Other processes, and
     /// ``LockService/status(of:)``, can see the lock as held for that much longer. A request of the same service that may
     /// not queue waits for the reply first, and so does ``LockService/run()`` before it returns.
     /// A release that fails is reported to the observer and retried. Until it succeeds, the lock stays held.
@@ -68,6 +69,8 @@ public struct LockOptions: Sendable, Hashable {
     package var belongsToCache = false
     /// Whether the request waits only to take over from a leader or a job, which is no wait for metrics and lists.
     package var isStandby = false
+    /// Whether the lock is for the work of a closure, which becomes its owner.
+    private(set) var isScoped = false
 
     /// Creates options.
     ///
@@ -113,6 +116,14 @@ public struct LockOptions: Sendable, Hashable {
     ) {
         self.init(waitLimit: waitLimit, lease: lease, lockDelay: lockDelay, label: label)
         self.atMost = atMost
+    }
+
+    /// The options of a request whose lock is for the work of a closure.
+    @usableFromInline
+    var scoped: LockOptions {
+        var options = self
+        options.isScoped = true
+        return options
     }
 
     /// The options of a request that does not wait.

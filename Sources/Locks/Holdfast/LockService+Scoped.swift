@@ -14,7 +14,7 @@ extension LockService {
     /// short.
     ///
     /// If the work acquires the same resource again with a scoped lock, it re-enters the lock: it gets the same lease
-    /// and the same fencing token. Child tasks of the work inherit this.
+    /// and the same fencing token. Child tasks of the work inherit this, and take turns with each other.
     ///
     /// For work that uses local variables or the state of an actor, call
     /// ``withLease(_:mode:lease:waitingAtMost:priority:fairness:lockDelay:label:_:)``.
@@ -32,7 +32,7 @@ extension LockService {
     ///   - work: The work to run while the lock is held.
     /// - Returns: The result of the work.
     /// - Throws: The error of the work, whatever happened to the lock; ``LockError`` with code
-    ///   ``LockError/Code/lost`` when the lock was lost before the work ended, even if the work then returned;
+    ///   ``LockError/Code/lost`` when the lock was lost before its release, even if the work has returned;
     ///   ``LockError`` with code ``LockError/Code/timeout`` when the lock was not granted within the limit;
     ///   `CancellationError` when the calling task was cancelled. A failure to release the lock is reported to the
     ///   observer and not thrown.
@@ -79,7 +79,7 @@ extension LockService {
         options: LockOptions,
         _ work: @escaping @Sendable (Lease) async throws -> Result
     ) async throws -> Result {
-        let held = try await self.acquire(resource, mode: mode, options: options)
+        let held = try await self.acquire(resource, mode: mode, options: options.scoped)
         return try await self.holding([held]) { try await work(held) }
     }
 
@@ -123,7 +123,7 @@ extension LockService {
         options: LockOptions,
         _ work: @escaping @Sendable (Lease) async throws -> Result
     ) async throws -> Result? {
-        guard let held = try await self.tryAcquire(resource, mode: mode, options: options) else { return nil }
+        guard let held = try await self.tryAcquire(resource, mode: mode, options: options.scoped) else { return nil }
         return try await self.holding([held]) { try await work(held) }
     }
 
@@ -146,40 +146,16 @@ extension LockService {
     /// They know nothing of the type of the result, because generic asynchronous code would cost more than the lock.
     @usableFromInline
     package func hold(_ leases: [Lease], work: @escaping @Sendable () async throws -> Void) async throws {
-        var context = OwnerContext.current
-        for lease in leases { context = OwnerContext(core: lease.core, engine: self.engine, outer: context) }
-        var failure: (any Error)?
-        do {
-            try await OwnerContext.$current.withValue(context) { try await self.supervise(leases, work: work) }
-        } catch {
-            failure = error
-        }
-        // If the machine was suspended or the process stopped, the deadline can have passed without being noticed.
-        for lease in leases { self.engine.endIfOver(lease.core) }
-        let lost = leases.first { $0.core.loss != nil }
+        let failure = await self.engine.runAsOwner(of: leases, work: work)
+        var lost = self.engine.firstLoss(among: leases)
+        // The work has the answer to a release that it has made itself.
         var awaited = leases
-        if !leases.allSatisfy(\.awaitsRelease) { awaited.removeAll(where: self.engine.beginBackgroundRelease) }
+        if !leases.allSatisfy(\.isAwaitedByScope) {
+            awaited.removeAll { $0.hold.hasEnded || self.engine.beginBackgroundRelease(of: $0) }
+        }
         if awaited.count == 1 { await awaited[0].release() } else if !awaited.isEmpty { await awaited.release() }
-        // The work's own error wins, unless it is only the cancellation that the loss has caused.
-        if let lost, failure == nil || failure is CancellationError && !Task.isCancelled {
-            throw self.engine.lossError(of: lost.core)
-        }
-        if let failure { throw failure }
-    }
-
-    /// Runs work in a child task that is cancelled when a lease is lost.
-    ///
-    /// The child task starts on this thread, since waking another one takes longer than acquiring a free lock.
-    @concurrent
-    func supervise(_ leases: [Lease], work: @escaping @Sendable () async throws -> Void) async throws {
-        let guarded = GuardedWork()
-        for lease in leases { lease.core.watch(guarded) }
-        defer { for lease in leases { lease.core.unwatch(guarded) } }
-        guard #available(macOS 26.0, *) else {
-            async let end: Void = guarded.run(work)
-            return try await end
-        }
-        try await withThrowingDiscardingTaskGroup { $0.addImmediateTask { try await guarded.run(work) } }
+        if lost == nil { lost = awaited.first(where: \.core.wasGoneAtRelease) }
+        try self.engine.concludeWork(with: failure, after: lost)
     }
 }
 

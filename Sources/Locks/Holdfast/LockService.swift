@@ -224,16 +224,27 @@ public final class LockService: Sendable {
         return try await self.engine.acquire(call)
     }
 
-    /// Resumes a lock whose grant was saved by this process or passed on by another one.
+    /// Resumes a lock that this process or another one has detached.
     ///
-    /// Takes two round trips. If the lock's mode was changed after the grant was saved, the lease has the mode and the
+    /// Only one caller has the lock at a time. A further caller waits for half of the lease, 15 s at most, and so gets
+    /// the lock if the first one has died or detaches it again. For the same reason, a resumed lock outlasts an outage of
+    /// the store only for that time.
+    ///
+    /// Takes three round trips. If the lock's mode was changed after the grant was saved, the lease has the mode and the
     /// fencing token that the store reports.
     ///
-    /// - Parameter grant: The grant, as returned by ``Lease/detach()`` or ``Lease/grant``.
+    /// - Parameter grant: The grant, as returned by ``Lease/detach()``.
     /// - Returns: The lease of the lock, renewed.
-    /// - Throws: ``LockError`` with code ``LockError/Code/lost`` when the lock is no longer held.
+    /// - Throws: ``LockError`` with code ``LockError/Code/lost`` when the lock is no longer held, with code
+    ///   ``LockError/Code/timeout`` when another caller has resumed it, or with code ``LockError/Code/invalidArgument``
+    ///   when it was not detached or this service has resumed it.
     public func resume(_ grant: Grant) async throws -> Lease {
-        Lease(core: try await self.engine.resume(grant), engine: self.engine)
+        Lease(core: try await self.engine.resume(grant, isClaimed: true), engine: self.engine)
+    }
+
+    /// Resumes a lock only to renew it and detach it again, which excludes no other caller.
+    package func resumeForRenewal(_ grant: Grant) async throws -> Lease {
+        Lease(core: try await self.engine.resume(grant, isClaimed: false), engine: self.engine)
     }
 
     // MARK: - For operators

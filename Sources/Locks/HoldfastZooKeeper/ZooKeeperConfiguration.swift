@@ -128,7 +128,7 @@ public struct ZooKeeperConfiguration: Sendable, Hashable {
         self.timeout = Self.defaultTimeout
         self.layout = .curator
         self.names = .tree
-        self.release = .background
+        self.release = .confirmed
         self.sharesSession = true
     }
 

@@ -11,6 +11,8 @@ package enum MasterDoubt: Error, Sendable, Hashable {
     case withoutSentinels
     /// The server has fewer replicas than it or the client requires, as after a failover to one of them.
     case withoutReplicas
+    /// Most masters of the cluster do not answer, and may have elected another one.
+    case withoutMasters
 
     /// After how many seconds a replica counts as cut off; it answers its master once a second.
     private static let silence = 3
@@ -31,14 +33,15 @@ package enum MasterDoubt: Error, Sendable, Hashable {
         }
     }
 
-    fileprivate func error(for configuration: RedisConfiguration) -> LockError {
+    func error(for configuration: RedisConfiguration, confirming what: String = "a value") -> LockError {
         let reason =
             switch self {
             case .replaced: "another server is the master; connect to that one"
             case .withoutSentinels: "most of its Sentinels do not answer; check them"
             case .withoutReplicas: "it has lost its replicas, and one may have replaced it; check them"
+            case .withoutMasters: "most masters of the cluster do not answer; check them"
             }
-        return LockError(.storeUnavailable, "\(configuration) cannot confirm a value: \(reason)", underlying: self)
+        return LockError(.storeUnavailable, "\(configuration) cannot confirm \(what): \(reason)", underlying: self)
     }
 }
 

@@ -80,7 +80,7 @@ package final class RedisClient: Sendable {
         }
     }
 
-    private enum Servers: Sendable {
+    enum Servers: Sendable {
         case one(CommandConnection, ConfirmingConnection?)
         case cluster(RedisCluster)
     }
@@ -88,7 +88,7 @@ package final class RedisClient: Sendable {
     /// The addresses and options of the servers.
     package let configuration: RedisConfiguration
     private let loop: any EventLoop
-    private let servers: Servers
+    let servers: Servers
     private let isOneOfSeveral: Bool
 
     /// Creates a client of one server.
@@ -301,8 +301,11 @@ package final class RedisClient: Sendable {
         let sentAt = NIODeadline.now()
         guard sentAt < exchange.deadline else { throw self.nothingSent(to: target) }
         let request = exchange.request(on: target.connection)
+        let outage = target.connection.outage
         let outcomes =
-            if let request {
+            if let outage {
+                Outcomes(own: .failure(outage), confirmations: 0)
+            } else if let request {
                 await self.send(request, of: exchange, to: target)
             } else {
                 Outcomes(own: await target.connection.send(.strings(["TIME"]), by: exchange.deadline), confirmations: 0)
@@ -351,7 +354,7 @@ package final class RedisClient: Sendable {
             )
         case .failure(let error):
             guard error.code == .storeUnavailable, exchange.isRepeatable, !self.isOneOfSeveral else { throw error }
-            if request != nil {
+            if request != nil, outage == nil {
                 exchange.isRepeat = true
                 exchange.mayRunUntil = min(.now() + exchange.windowLength, exchange.deadline)
             }

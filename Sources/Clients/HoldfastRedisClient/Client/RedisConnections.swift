@@ -29,6 +29,7 @@ package final class RedisConnections: Sendable {
     ///   - channel: The channel for messages; see ``Subscription``.
     ///   - tracksKeys: Whether to use client tracking for changes of keys, and shard channels on a cluster. Otherwise
     ///     only the channel is used.
+    ///   - onChange: Called when a master may lack what it has confirmed before; must not block.
     ///   - onEvent: Called with messages, and when some may have been lost.
     /// - Throws: ``LockError`` if a file for TLS cannot be read.
     package init(
@@ -36,34 +37,33 @@ package final class RedisConnections: Sendable {
         loop: any EventLoop,
         channel: String,
         tracksKeys: Bool = true,
+        onChange: (@Sendable (MasterChange) -> Void)? = nil,
         onEvent: @escaping @Sendable (Subscription.Event) -> Void
     ) throws(LockError) {
-        self.connector = try Connector(configuration, loop: loop, warnings: self.warnings)
+        self.connector = try Connector(configuration, loop: loop, warnings: self.warnings) { onChange?(.replaced(nil)) }
         if let seeds = configuration.cluster {
             let cluster = try RedisCluster(
                 self.connector,
                 seeds: seeds,
                 channel: channel,
                 tracksKeys: tracksKeys,
+                onChange: { onChange?($0) },
                 onEvent: onEvent
             )
             self.client = RedisClient(cluster: cluster, configuration: configuration, loop: loop)
             self.servers = .cluster(cluster)
         } else {
+            let subscription = Subscription(self.connector, channel: channel, tracksKeys: tracksKeys, onEvent: onEvent)
+            let onLoss = { @Sendable in
+                // Tracking ends with the connection that enabled it.
+                if tracksKeys { onEvent(.changed(nil)) }
+                // A subscription notices the end of its server, and finds the next one by itself.
+                if subscription.finalStatus != .listening { onChange?(.disconnected) }
+            }
             let master = RedisMaster(
                 configuration: configuration,
-                // Tracking ends with the connection that enabled it.
-                connection: CommandConnection(
-                    self.connector,
-                    poller: ReplyPoller(for: configuration),
-                    onLoss: { if tracksKeys { onEvent(.changed(nil)) } }
-                ),
-                subscription: Subscription(
-                    self.connector,
-                    channel: channel,
-                    tracksKeys: tracksKeys,
-                    onEvent: onEvent
-                ),
+                connection: CommandConnection(self.connector, poller: ReplyPoller(for: configuration), onLoss: onLoss),
+                subscription: subscription,
                 confirming: ConfirmingConnection(self.connector)
             )
             self.client = RedisClient(master: master, configuration: configuration)

@@ -15,6 +15,7 @@ package final class RedisCluster: Sendable {
         /// The masters of the last chosen map; a redirection can name a node of another cluster, which gets no vote.
         var voters: [RedisAddress] = []
         var rearrangements = 0
+        var failovers = 0
         var isRefreshing = false
         /// Whether another attempt to subscribe is scheduled.
         var listensLater = false
@@ -43,8 +44,10 @@ package final class RedisCluster: Sendable {
     private let seeds: [RedisAddress]
     private let channel: String
     private let tracksKeys: Bool
+    private let onChange: @Sendable (MasterChange) -> Void
     private let onEvent: @Sendable (Subscription.Event) -> Void
     private let state = Mutex(State())
+    private let reachedQuorum = Atomic(true)
 
     /// Creates a cluster, without connecting yet.
     ///
@@ -53,6 +56,7 @@ package final class RedisCluster: Sendable {
     ///   - seeds: The nodes to ask first.
     ///   - channel: The channel for messages; see ``Subscription``.
     ///   - tracksKeys: See ``RedisConnections``.
+    ///   - onChange: Called when a master may lack what it has confirmed before.
     ///   - onEvent: Called with messages, and when some may have been lost.
     /// - Throws: ``LockError`` if a file for TLS cannot be read.
     init(
@@ -60,12 +64,14 @@ package final class RedisCluster: Sendable {
         seeds: [RedisAddress],
         channel: String,
         tracksKeys: Bool,
+        onChange: @escaping @Sendable (MasterChange) -> Void,
         onEvent: @escaping @Sendable (Subscription.Event) -> Void
     ) throws(LockError) {
         self.connector = connector
         self.seeds = seeds
         self.channel = channel
         self.tracksKeys = tracksKeys
+        self.onChange = onChange
         self.onEvent = onEvent
         for seed in seeds { _ = try self.node(at: seed) }
     }
@@ -91,12 +97,17 @@ package final class RedisCluster: Sendable {
         configuration.cluster = nil
         (configuration.host, configuration.port) = (address.host, address.port)
         configuration.isClusterNode = true
-        let connector = try Connector(configuration, loop: self.connector.loop, warnings: self.connector.warnings)
+        let onChange = self.onChange
+        let connector = try Connector(configuration, loop: self.connector.loop, warnings: self.connector.warnings) {
+            onChange(.replaced(address))
+        }
         var shard: (@Sendable () -> String?)?
         if self.tracksKeys { shard = { [weak self] in self?.shard(on: address) } }
-        // Tracking ends with the connection that enabled it.
-        let (tracksKeys, onEvent) = (self.tracksKeys, self.onEvent)
-        let onLoss = { @Sendable in if tracksKeys { onEvent(.changed(nil)) } }
+        let onLoss = { @Sendable [tracksKeys, onEvent] in
+            // Tracking ends with the connection that enabled it.
+            if tracksKeys { onEvent(.changed(nil)) }
+            onChange(.disconnected)
+        }
         let node = RedisMaster(
             configuration: configuration,
             connection: CommandConnection(connector, failsFast: true, onLoss: onLoss),
@@ -205,11 +216,24 @@ package final class RedisCluster: Sendable {
 
     /// Records a redirection.
     func moved(_ redirect: ClusterRedirect) {
+        if self.state.withLock({ $0.map?.isReplica(redirect.address) }) == true { self.promoted([redirect.address]) }
         self.state.withLock { state in
             state.map?.move(redirect.slot, to: redirect.address)
             state.rearrangements += 1
         }
     }
+
+    /// Reports masters that have taken over, before the map leads commands to them.
+    private func promoted(_ successors: [RedisAddress]) {
+        self.state.withLock { $0.failovers += successors.count }
+        for address in successors { self.onChange(.replaced(address)) }
+    }
+
+    /// How many masters have taken over from others.
+    var failovers: Int { self.state.withLock { $0.failovers } }
+
+    /// Whether so many masters have answered the last refresh that the others cannot elect a new one.
+    var hasQuorum: Bool { self.reachedQuorum.load(ordering: .relaxed) }
 
     /// How often slots have got another master.
     var rearrangements: Int { self.state.withLock { $0.rearrangements } }
@@ -261,7 +285,10 @@ package final class RedisCluster: Sendable {
     private func ask(_ addresses: [RedisAddress], areOfURL: Bool) {
         let present = self.state.withLock { $0.map }
         let vote = SlotMapVote(voters: addresses.count, present: present, isOfURL: areOfURL)
-        let collector = SlotMapCollector(vote) { self.took($0) }
+        let collector = SlotMapCollector(vote) { vote in
+            self.reachedQuorum.store(vote.hasQuorum, ordering: .relaxed)
+            self.took(vote.outcome)
+        }
         let timeout = self.connector.configuration.timeout.nanoseconds
         let deadline = NIODeadline.now() + .nanoseconds(timeout)
         for address in addresses {
@@ -304,6 +331,7 @@ package final class RedisCluster: Sendable {
     }
 
     private func endRefresh(with found: SlotMap?, error: LockError?) {
+        if let found, let present = self.state.withLock({ $0.map }) { self.promoted(found.successors(since: present)) }
         let (waiting, retired, isChanged) = self.state.withLock { state in
             state.isRefreshing = false
             state.refreshedAt = .now
@@ -388,12 +416,12 @@ package final class RedisCluster: Sendable {
     }
 }
 
-/// Collects the replies of a vote from several threads, and reports its outcome once.
+/// Collects the replies of a vote from several threads, and reports its end once.
 private final class SlotMapCollector: Sendable {
     private let vote: Mutex<SlotMapVote?>
-    private let done: @Sendable (SlotMapVote.Outcome) -> Void
+    private let done: @Sendable (SlotMapVote) -> Void
 
-    init(_ vote: SlotMapVote, done: @escaping @Sendable (SlotMapVote.Outcome) -> Void) {
+    init(_ vote: SlotMapVote, done: @escaping @Sendable (SlotMapVote) -> Void) {
         self.vote = Mutex(vote)
         self.done = done
     }
@@ -408,6 +436,6 @@ private final class SlotMapCollector: Sendable {
     func closeIfAnswered() { self.close(if: \.hasVotes) }
 
     private func close(if isOver: (SlotMapVote) -> Bool) {
-        if let vote = self.vote.withLock({ $0.map(isOver) == true ? $0.take() : nil }) { self.done(vote.outcome) }
+        if let vote = self.vote.withLock({ $0.map(isOver) == true ? $0.take() : nil }) { self.done(vote) }
     }
 }

@@ -87,6 +87,17 @@ package struct SlotMap: Sendable, Hashable {
         return self.owners.firstIndex(of: UInt16(index)).flatMap { RedisSlot($0)?.tag }
     }
 
+    /// Returns whether a node is a replica, and has not been named as a master since.
+    func isReplica(_ address: RedisAddress) -> Bool {
+        self.replicas.contains(address) && !self.masters.contains(address)
+    }
+
+    /// Returns the masters that have taken over in a failover; a node that a resharding has added is none.
+    package func successors(since earlier: SlotMap) -> [RedisAddress] {
+        let hasLostMaster = !Set(earlier.masters).isSubset(of: self.masters)
+        return self.masters.filter { earlier.isReplica($0) || hasLostMaster && !earlier.masters.contains($0) }
+    }
+
     /// Returns whether each slot has the same master in another map.
     func hasOwners(of other: SlotMap) -> Bool { self.masters == other.masters && self.owners == other.owners }
 

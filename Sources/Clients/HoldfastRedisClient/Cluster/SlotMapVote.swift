@@ -52,10 +52,14 @@ package struct SlotMapVote: Sendable {
     /// Whether a node has reported a map.
     package var hasVotes: Bool { !self.maps.isEmpty }
 
+    /// Whether half of the nodes have reported a map, so that the others are too few for a failover.
+    package var hasQuorum: Bool { 2 * self.maps.count >= self.voters }
+
     /// Whether the missing replies cannot change the outcome.
     package var isDecided: Bool {
-        self.missing == 0
-            || self.maps.contains { 2 * self.maps.count(where: $0.hasOwners) > self.maps.count + self.missing }
+        guard self.missing > 0 else { return true }
+        return self.hasQuorum
+            && self.maps.contains { 2 * self.maps.count(where: $0.hasOwners) > self.maps.count + self.missing }
     }
 
     /// The outcome of the replies so far.

@@ -69,6 +69,7 @@ package final class CommandConnection: RedisConnectionDelegate {
         self.pending = Mutex(PendingCommands(measuring: connector.configuration.statistics != nil))
         self.pending.withLock { $0.joinsCalls = false }
         self.connection.attach(self)
+        connector.group?.add(commands: self)
     }
 
     /// The configured address of the server.

@@ -23,7 +23,7 @@ package struct Connector: Sendable {
     /// Receives warnings about the configuration of the server.
     private(set) var warnings: ServerWarnings?
     /// The connections that this connector opens; `nil` if they do not move together.
-    private(set) var group: ConnectionGroup? = ConnectionGroup()
+    private(set) var group: ConnectionGroup?
 
     /// Creates a connector and reads the files for TLS, without connecting.
     ///
@@ -31,12 +31,15 @@ package struct Connector: Sendable {
     ///   - configuration: The address and options of the server.
     ///   - loop: The event loop of the connections.
     ///   - warnings: Receives warnings about the configuration of the server.
+    ///   - onReplacement: Called on the event loop when a connection has reached another server than the previous one.
     /// - Throws: ``LockError`` if a file cannot be read, or if this build does not contain TLS.
     package init(
         _ configuration: RedisConfiguration,
         loop: any EventLoop,
-        warnings: ServerWarnings? = nil
+        warnings: ServerWarnings? = nil,
+        onReplacement: @escaping @Sendable () -> Void = {}
     ) throws(LockError) {
+        self.group = ConnectionGroup(onReplacement: onReplacement)
         self.warnings = warnings
         self.configuration = configuration
         self.loop = loop

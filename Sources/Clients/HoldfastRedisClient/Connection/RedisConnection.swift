@@ -259,6 +259,7 @@ final class RedisConnection: Sendable {
     func received(_ replies: [RedisReply], attempt: Int) {
         var refusal: LockError?
         var hasOpened = false
+        var wasUnreachable = false
         var isReady = false
         var warnings: [String] = []
         var questions = CommandEncoder(ByteBuffer())
@@ -280,7 +281,7 @@ final class RedisConnection: Sendable {
                     if hasOpened {
                         state.isStandalone = handshake.isStandalone
                         state.outage = nil
-                        state.isUnreachable = false
+                        wasUnreachable = exchange(&state.isUnreachable, with: false)
                         state.unsent = nil
                         self.mayBeDown.store(false, ordering: .releasing)
                         state.openedAt = .now()
@@ -300,7 +301,7 @@ final class RedisConnection: Sendable {
         } else if hasOpened {
             for warning in warnings { self.connector.warn(warning) }
             let occasion = self.state.withLock { exchange(&$0.occasion, with: .ordinary) }
-            self.connector.group?.opened(self, on: occasion, by: self.connector)
+            self.connector.group?.opened(self, on: occasion, wasUnreachable: wasUnreachable, by: self.connector)
             delegate?.connectionOpened()
         } else if isReady {
             delegate?.connectionReceived(replies)

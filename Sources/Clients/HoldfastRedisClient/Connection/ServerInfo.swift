@@ -18,6 +18,18 @@ package struct ServerInfo: Sendable {
     /// The value of a field that is a number and not negative.
     package func number(_ name: String) -> UInt64? { self.fields[name[...]].flatMap { UInt64($0) } }
 
+    /// Returns whether this server is a master that was promoted from a replica of another server.
+    ///
+    /// A server that starts from a snapshot has a former replication id too, but has received nothing as a replica.
+    package func isSuccessor(of other: ServerInfo) -> Bool {
+        guard self["role"] == "master", self.number("total_net_repl_input_bytes") != 0,
+            let former = self["master_replid2"], former.contains(where: { $0 != "0" })
+        else { return false }
+        if former == other["master_replid"] { return true }
+        // The other server may already follow this one.
+        return other["role"] == "slave" && self["master_replid"] == other["master_replid"]
+    }
+
     /// How many replicas are online and have answered their master within a number of seconds.
     package func replicas(heardWithin seconds: Int) -> Int {
         self.fields.count { name, value in

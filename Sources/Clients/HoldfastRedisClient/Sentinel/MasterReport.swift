@@ -6,9 +6,12 @@ package struct MasterReport: Sendable, Hashable {
     package let address: RedisAddress
     /// The configuration epoch, which increases with each failover; the report with the highest one is valid.
     package let epoch: Int64
+    /// How many replicas the Sentinel knows, also those that are down.
+    package let replicas: Int
 
     /// Creates a report.
-    package init(address: RedisAddress, epoch: Int64) {
+    package init(address: RedisAddress, epoch: Int64, replicas: Int = 0) {
+        self.replicas = replicas
         self.address = address
         self.epoch = epoch
     }
@@ -25,7 +28,8 @@ package struct MasterReport: Sendable, Hashable {
         else { return nil }
         self.init(
             address: RedisAddress(host: host, port: port),
-            epoch: fields["config-epoch"].flatMap { Int64($0) } ?? 0
+            epoch: fields["config-epoch"].flatMap { Int64($0) } ?? 0,
+            replicas: fields["num-slaves"].flatMap { Int($0) } ?? 0
         )
     }
 

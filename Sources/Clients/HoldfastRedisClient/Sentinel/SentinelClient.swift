@@ -25,6 +25,8 @@ final class SentinelClient: Sendable {
         var announced: RedisAddress?
         /// The callers that wait for the next poll; `nil` while none is running.
         var nextPoll: [CheckedContinuation<RedisAddress?, Never>]?
+        /// How many replicas the Sentinels reported last.
+        var replicas = 0
         var isWatching = false
         var isClosed = false
     }
@@ -35,6 +37,7 @@ final class SentinelClient: Sendable {
     private let connections: [CommandConnection]
     private let subscriptions: [Subscription]
     private let state = Mutex(State())
+    private let reachedQuorum = Atomic(true)
 
     init(_ sentinels: RedisSentinels, for configuration: RedisConfiguration, loop: any EventLoop) throws(LockError) {
         self.sentinels = sentinels
@@ -79,6 +82,30 @@ final class SentinelClient: Sendable {
 
     /// The last reported address of the master.
     var found: RedisAddress? { self.state.withLock { $0.current } }
+
+    /// Whether most Sentinels named a master when they were asked last, which happens every second.
+    var hasQuorum: Bool { self.reachedQuorum.load(ordering: .relaxed) }
+
+    /// How many replicas of the master the Sentinels could promote.
+    var replicas: Int { self.state.withLock { $0.replicas } }
+
+    /// Returns the master as soon as most Sentinels have named it; `nil` if too few do.
+    func askQuorum() async -> RedisAddress? {
+        await withCheckedContinuation { continuation in
+            self.ask { report, answers in continuation.resume(returning: self.master(by: report, of: answers)) }
+        }
+    }
+
+    private func isQuorum(_ answers: [SentinelAnswer]) -> Bool {
+        answers.count { $0.report != nil } > self.connections.count / 2
+    }
+
+    /// Returns the master of a report if most Sentinels have answered, and moves the connections there.
+    private func master(by report: MasterReport?, of answers: [SentinelAnswer]) -> RedisAddress? {
+        guard let report, self.isQuorum(answers) else { return nil }
+        if report.address != self.found { self.note(report.address) }
+        return report.address
+    }
 
     private func startWatching() {
         let isNew = self.state.withLock { state in
@@ -136,9 +163,7 @@ final class SentinelClient: Sendable {
         guard !callers.isEmpty else { return }
         // One Sentinel knows of a failover before the others, and another process may have heard it from that one.
         self.ask(awaitingAll: true) { report, answers in
-            let isKnown = answers.count { $0.report != nil } > answers.count / 2
-            let address = isKnown ? report?.address : nil
-            if let address, address != self.found { self.note(address) }
+            let address = self.master(by: report, of: answers)
             for caller in callers { caller.resume(returning: address) }
             self.loop.execute { self.runPoll() }
         }
@@ -152,12 +177,13 @@ final class SentinelClient: Sendable {
             MasterReport(answer.reply)
         }
         let announced = self.state.withLock { $0.announced }
-        let collector = AnswerCollector(
-            count: self.connections.count,
-            announced: announced,
-            awaitsAll: awaitingAll,
-            done: done
-        )
+        let collector = AnswerCollector(count: self.connections.count, announced: announced, awaitsAll: awaitingAll) {
+            report,
+            answers in
+            self.reachedQuorum.store(self.isQuorum(answers), ordering: .relaxed)
+            if let report { self.state.withLock { $0.replicas = report.replicas } }
+            done(report, answers)
+        }
         // A caller can wait for the rest of one poll and for the next one.
         let deadline = NIODeadline.now() + .nanoseconds(self.timeout.nanoseconds / (awaitingAll ? 2 : 1))
         for (index, connection) in self.connections.enumerated() {

@@ -14,6 +14,8 @@ struct AcquireCall: Sendable {
     var startsLimit = true
     /// Whether a long wait is the purpose of the call, as for a standby or the party of a barrier.
     var waitsForOthers = false
+    /// The task that will have the lock, if it is not the current one.
+    var caller: TaskID?
 }
 
 /// The result of an acquire.
@@ -23,4 +25,6 @@ struct AcquireResult {
     /// How the lock was obtained.
     let path: LockEvent.Acquisition.Path
     var handle = HandleModes.first
+    /// The turn of a re-entry among the tasks of its owner.
+    var turn: Turn?
 }

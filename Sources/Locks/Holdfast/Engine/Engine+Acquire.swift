@@ -20,6 +20,7 @@ extension Engine {
             let lease = Lease(
                 core: core,
                 handle: result.handle,
+                turn: result.turn,
                 engine: self,
                 awaitsRelease: call.options.awaitsRelease
             )
@@ -48,7 +49,9 @@ extension Engine {
         let deadline = try Self.deadline(of: call.options.waitLimit, from: started)
 
         // Re-enter the lock if this owner already holds it.
-        if let reentry = try self.reenter(call, in: context) { return reentry }
+        if let context, let held = context.held(call.resource, of: self) {
+            if let reentry = try await self.reenter(held, for: call, in: context) { return reentry }
+        }
         try Task.checkCancellation()
 
         // A request that cannot wait in the store must not fail because of a release that this service has not finished.
@@ -93,6 +96,7 @@ extension Engine {
         let now = self.now
         self.noteAnswer(at: now)
         guard case .granted(let token) = reply, !Task.isCancelled else { return nil }
+        guard request.isExpendable || self.endOfTakeover(for: request.resource) == nil else { return nil }
         let timeline = self.timeline(request.lease, from: answer.sentAt)
         guard now < timeline.stop else { return nil }
         let lease = LeaseCore(request: request, localID: request.id, token: token, timeline: timeline, acquiredAt: now)
@@ -223,21 +227,6 @@ extension Engine {
         guard let limit else { return nil }
         guard limit >= .zero else { throw LockError(.invalidArgument, "a wait limit cannot be negative") }
         return started.advanced(by: min(limit, Limits.maximumWait))
-    }
-
-    /// Re-enters a lock that the owner already holds, if there is one.
-    private func reenter(_ call: AcquireCall, in context: OwnerContext?) throws -> AcquireResult? {
-        guard let held = context?.held(call.resource, of: self) else { return nil }
-        guard self.configuration.isReentrant else {
-            throw LockError(.deadlock, "\(call.resource) is already held by this owner, and re-entry is disabled")
-        }
-        if call.mode.isPermit { return nil }
-        if let handle = try held.reenter(as: call.mode, at: self.now) {
-            return AcquireResult(lease: held, path: .reentered, handle: handle)
-        }
-        // The enclosing scope has ended before this work and has released the lock, so the lock is acquired as usual.
-        guard held.isHeld else { return nil }
-        throw self.lossError(of: held)
     }
 }
 

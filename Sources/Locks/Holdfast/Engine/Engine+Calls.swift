@@ -159,6 +159,12 @@ extension Engine {
         }
         return handover.take()
     }
+
+    /// Begins short steps of work in a task of the service, which cancels it when it stops; does nothing unless it runs.
+    func runLater(_ work: @escaping @Sendable () async -> Void) {
+        self.state.withLock { if $0.phase == .running { $0.calls.append(work) } }
+        self.timerEvent.wake(.timer)
+    }
 }
 
 extension LockService {
@@ -176,10 +182,6 @@ extension LockService {
 
     /// Begins work in a task of the service, which cancels it when it stops; does nothing unless the service runs.
     package func runInBackground(_ work: @escaping @Sendable () async -> Void) {
-        self.engine.state.withLock { state in
-            guard state.phase == .running else { return }
-            state.calls.append { await withTaskExecutorPreference(globalConcurrentExecutor) { await work() } }
-        }
-        self.engine.timerEvent.wake(.timer)
+        self.engine.runLater { await withTaskExecutorPreference(globalConcurrentExecutor) { await work() } }
     }
 }

@@ -14,8 +14,22 @@ extension Engine {
     /// Waits until all readers have left, while no new holders are admitted. If the wait ends without success, the lock
     /// is held in update mode again, or lost.
     func upgrade(_ lease: Lease, waitingAtMost limit: Duration?) async throws {
-        let core = lease.core
         let started = self.now
+        guard let turn = lease.turn?.lease, turn.mode == .update else {
+            return try await self.upgradeInStore(lease, since: started, waitingAtMost: limit)
+        }
+        // The readers among the owner's other tasks have to leave too.
+        try await turn.upgrade(waitingAtMost: limit)
+        do {
+            try await self.upgradeInStore(lease, since: started, waitingAtMost: limit)
+        } catch {
+            try? await turn.downgrade(to: .update)
+            throw error
+        }
+    }
+
+    private func upgradeInStore(_ lease: Lease, since started: Instant, waitingAtMost limit: Duration?) async throws {
+        let core = lease.core
         let deadline = try Self.deadline(of: limit, from: started)
         try self.checkConversion(of: lease)
         if core.joinExclusive(lease.handle) { return }
@@ -35,6 +49,10 @@ extension Engine {
         do {
             var wait = UpgradeWait(for: core, until: deadline, in: self)
             let token = try await wait.token()
+            // A new server can lack readers that still work.
+            while let end = self.endOfTakeover(for: core.key.resource) {
+                try await self.clock.sleep(until: end.clockInstant, tolerance: nil)
+            }
             try lease.checkValid()
             core.confirm(.exclusive, token: token, upgrader: lease.handle)
             self.changeInLocalQueue(core)
@@ -67,6 +85,7 @@ extension Engine {
             throw LockError(.unsupported, "the \(self.capabilities.name) store does not grant \(mode) locks")
         }
         try core.downgrade(lease.handle, to: mode)
+        if let turn = lease.turn?.lease, turn.mode.covers(mode) { try await turn.downgrade(to: mode) }
         guard self.weaken(core) || core.isModeUnconfirmed else { return }
         let span = self.profiler.begin(.store, of: core.key.resource)
         defer { span?.end() }

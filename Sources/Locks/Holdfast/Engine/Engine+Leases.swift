@@ -12,6 +12,7 @@ extension Engine {
         if self.beginRelease(core) { await self.awaitSuccessors(on: core.key.resource) }
         let reply = await self.releaseInStore(core)
         self.endRelease(of: core, reply: reply)
+        if let claim = core.claim { await self.end(claim, afterRelease: reply) }
         return reply
     }
 
@@ -29,11 +30,14 @@ extension Engine {
     @inline(never)
     private func endRelease(of core: LeaseCore, reply: ReleaseReply) {
         core.released(reply)
+        if reply == .alreadyLost, core.loss == nil { self.reportLoss(of: core, because: .expired) }
         self.observe(.released(core.grant, reply: reply, held: core.acquiredAt.duration(to: self.now)))
     }
 
     @inline(__always)
     private func releaseInStore(_ core: LeaseCore) async -> ReleaseReply {
+        // Another caller may have resumed the same grant since.
+        if let claim = core.claim, self.hasEnded(claim) { return .alreadyLost }
         switch core.loss {
         case .expired, .forced:
             // The store itself reported the loss.
@@ -101,12 +105,14 @@ extension Engine {
         }
         try await self.confirmMode(of: core)
         try await self.detach(core.key)
-        let grant = core.grant
+        let grant = core.grant.detached
         guard lease.hold.end(), core.leave(lease.handle) else {
             throw LockError(.invalidArgument, "\(core.key.resource) was released or re-entered at the same time")
         }
         self.remove(core)
         core.endStreams()
+        if let turn = lease.turn { await self.end(turn) }
+        await core.claim?.release()
         return grant
     }
 
@@ -267,70 +273,5 @@ extension Engine {
             return Self.setTimer(.lease(core.key.id), at: check, in: &state)
         }
         if mustWake { self.timerEvent.wake(.timer) }
-    }
-
-    /// Resumes a lock whose grant was saved, possibly by another process.
-    func resume(_ grant: Grant) async throws -> LeaseCore {
-        let request = LockRequest(
-            id: grant.id,
-            resource: grant.resource,
-            mode: grant.mode,
-            owner: grant.owner,
-            lease: grant.lease,
-            contention: .fail
-        )
-        try self.capabilities.check(request)
-        if !self.isRunning { try await self.ensureRunning(for: request.id, until: nil) }
-        try self.admit(request)
-        defer { self.state.withLock { _ = $0.resuming.remove(request.id) } }
-        do {
-            let core = try await self.resumeInStore(grant, as: request)
-            self.observe(.acquired(.init(grant: core.grant, path: .resumed, waited: .zero)))
-            return core
-        } catch {
-            self.leaveLocalQueue(request.key)
-            throw error
-        }
-    }
-
-    /// Admits the grant to the local wait queue before the requests that wait there.
-    ///
-    /// A grant can have only one handle in this process.
-    private func admit(_ request: LockRequest) throws {
-        let isNew = self.state.withLock { $0.leases[request.id] == nil && $0.resuming.insert(request.id).inserted }
-        if !isNew { throw LockError(.invalidArgument, "this process already holds the grant of \(request.resource)") }
-        self.changeLocalLock(request.resource) {
-            $0.addHolder(request.id, as: request.mode, grant: request.id, at: self.now)
-        }
-    }
-
-    private func resumeInStore(_ grant: Grant, as request: LockRequest) async throws -> LeaseCore {
-        let sentAt = self.now
-        let reply = try await self.store.renew([Renewal(key: grant.key, lease: grant.lease)]).first ?? .unknown
-        var isWanted = false
-        switch reply {
-        case .renewed(let revokeRequested): isWanted = revokeRequested
-        case .lost: throw LockError(.lost, "the grant of \(grant.resource) is not held any more")
-        case .unknown: throw LockError(.storeUnavailable, "the store did not say whether the grant is still held")
-        }
-        // The mode may have changed after the grant was saved, so the state in the store is used.
-        let status = try await self.store.status(of: grant.resource)
-        guard let holder = status.holders.first(where: { $0.reference == grant.id.reference }) else {
-            throw LockError(.lost, "the grant of \(grant.resource) is not held any more")
-        }
-        var request = request
-        request.mode = holder.mode
-        let core = LeaseCore(
-            request: request,
-            localID: request.id,
-            token: holder.fencingToken ?? grant.fencingToken,
-            timeline: self.timeline(grant.lease, from: sentAt),
-            acquiredAt: sentAt
-        )
-        self.changeInLocalQueue(core)
-        // Not released here, because another service can still resume the grant.
-        guard self.adopt(core, isResumed: true) == .adopted else { throw self.stoppedError }
-        if isWanted, core.askToRelease() { self.observe(.revokeRequested(core.grant)) }
-        return core
     }
 }

@@ -96,6 +96,15 @@ final class Engine: Sendable {
         var limited: [RequestID: LeaseCore] = [:]
         /// The ids of grants that are being resumed.
         var resuming: Set<RequestID> = []
+        /// Keeps the turns of re-entries; `nil` before the first one.
+        var turnEngine: Engine?
+        /// The turns of re-entries without a closure.
+        var bareTurns: [Turn.Holder: [Turn]] = [:]
+        /// Until when the grants of each server that has taken over are held back.
+        var takeovers: [Int: Instant] = [:]
+        /// The number of the latest check of all leases, which replaces the earlier ones.
+        var leaseCheck = 0
+        var completions = RecentCompletions()
         var cleanUps: [RequestID: CleanUp] = [:]
         /// What the work under each lock of a run or of `once` can record in its own transaction.
         var commits: [RequestID: PendingCommit] = [:]
@@ -161,6 +170,8 @@ final class Engine: Sendable {
     let answered = Atomic<Int64>(.min)
     /// Whether there has been a background release.
     let hasBackgroundReleases = Atomic(false)
+    /// Whether ``State/takeovers`` has an entry.
+    let hasTakeovers = Atomic(false)
 
     init(
         store: any LockStore,
@@ -285,6 +296,8 @@ final class Engine: Sendable {
         case .forced: LockError(.lost, "the lock on \(resource) was lost: it was taken away by force")
         case .deadline: Self.deadlineLoss(of: resource, cause: core.renewalError)
         case .stopped: self.stopLoss(of: resource)
+        case nil where core.wasGoneAtRelease:
+            LockError(.lost, "the lock on \(resource) was lost: the store no longer had it at the release")
         case nil:
             core.isHeld
                 ? LockError(.lost, "the lock on \(resource) was lost: its deadline has passed")
@@ -350,10 +363,11 @@ final class Engine: Sendable {
             for id in self.state.withLock({ Array($0.waiting.keys) }) {
                 self.wake(id, by: self.now.advanced(by: self.identifiers.jitter(upTo: Self.interruptionSpread)))
             }
-        case .serverReplaced: break
+        case .serverReplaced(let server): self.beginTakeover(by: server)
         case .doubted:
             self.noteSilence()
             for core in self.state.withLock({ Array($0.leases.values) }) { core.doubt() }
+            self.checkLeases()
         }
     }
 
@@ -392,6 +406,10 @@ final class Engine: Sendable {
     @inline(never)
     func forget(_ core: LeaseCore, because reason: LossReason) {
         self.state.withLock { self.removeLease(core, from: &$0) }.perform()
+        self.reportLoss(of: core, because: reason)
+    }
+
+    func reportLoss(of core: LeaseCore, because reason: LossReason) {
         guard !core.isExpendable else { return }
         if reason != .stopped { self.note(.lost, with: core) }
         self.warn(.lost(core.grant, reason: reason, held: core.acquiredAt.duration(to: self.now)))

@@ -81,6 +81,10 @@ struct StoreWait {
         var answer = first
         while true {
             let reply = try await self.reply(from: answer)
+            if case .granted = reply.content, try await self.pauseDuringTakeover() {
+                answer = await self.ask()
+                continue
+            }
             guard case .waiting(let waiting) = reply.content else { return reply }
             if self.caller == .client, let deadline = self.deadline, self.engine.now >= deadline { return reply }
             if let handOver = try await self.sleep(after: waiting) {
@@ -251,8 +255,20 @@ struct StoreWait {
 
     private mutating func pause(for pause: Duration) async throws {
         let event = self.beginSleeping()
-        self.engine.setTimer(.wait(self.request.id), at: self.engine.now.advanced(by: pause))
+        self.engine.setTimer(.wait(self.call ?? self.request.id), at: self.engine.now.advanced(by: pause))
         try await self.checkEnd(await event.wait())
+    }
+
+    /// Keeps a grant from its caller, whatever the wait limit, while a holder on the former server may still work.
+    ///
+    /// - Returns: Whether it has paused, so that the request has to renew its grant.
+    private mutating func pauseDuringTakeover() async throws -> Bool {
+        guard !self.request.isExpendable, let end = self.engine.endOfTakeover(for: self.request.resource) else {
+            return false
+        }
+        self.deadlocks.take()?.end()
+        try await self.pause(for: min(self.engine.now.duration(to: end), self.request.lease / 3))
+        return true
     }
 
     // MARK: - The lease of a task

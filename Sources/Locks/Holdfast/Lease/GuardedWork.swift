@@ -55,6 +55,13 @@ package final class GuardedWork: LeaseWatcher {
         }
     }
 
+    /// The task of the work; `nil` unless it runs.
+    var task: TaskID? {
+        self.state.withLock { state in
+            if case .running(let task) = state { TaskID(task) } else { nil }
+        }
+    }
+
     func leaseWasLost() { self.cancel() }
 
     /// Cancels the work, also if it has not started; no effect after its end.

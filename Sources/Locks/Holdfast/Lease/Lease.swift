@@ -19,21 +19,35 @@ public final class Lease: Sendable {
     /// Whether this handle has released its hold.
     let hold = HoldFlag()
     let handle: HandleModes.Handle
+    /// The turn of a re-entry among the tasks of its owner.
+    let turn: Turn?
 
-    init(core: LeaseCore, handle: HandleModes.Handle = HandleModes.first, engine: Engine, awaitsRelease: Bool = true) {
+    init(
+        core: LeaseCore,
+        handle: HandleModes.Handle = HandleModes.first,
+        turn: Turn? = nil,
+        engine: Engine,
+        awaitsRelease: Bool = true
+    ) {
         self.handle = handle
+        self.turn = turn
         self.awaitsRelease = awaitsRelease
         self.core = core
         self.engine = engine
     }
 
     deinit {
-        if self.hold.end(), self.leave() { self.engine.abandon(self.core) }
+        guard self.hold.end() else { return }
+        if self.leave() { self.engine.abandon(self.core) }
+        if let turn = self.turn { self.engine.runLater { [engine] in await engine.end(turn) } }
     }
+
+    /// Whether the end of a scope has to release this handle and wait for the reply.
+    var isAwaitedByScope: Bool { self.awaitsRelease && !self.hold.hasEnded }
 
     /// Returns another handle, so that the lock is held until both are released.
     package func addHold() throws -> Lease {
-        guard let handle = self.core.addHandle(at: self.engine.now) else {
+        guard let handle = self.core.addHandle(as: nil, at: self.engine.now) else {
             throw self.engine.lossError(of: self.core)
         }
         return Lease(core: self.core, handle: handle, engine: self.engine, awaitsRelease: self.awaitsRelease)
@@ -63,9 +77,9 @@ public final class Lease: Sendable {
     public var validUntil: ContinuousClock.Instant { self.core.validUntil.clockInstant }
     /// The owner that holds the lock.
     public var owner: OwnerID { self.core.owner }
-    /// The current grant, which another process can resume.
+    /// The current grant.
     ///
-    /// It contains the secret request id.
+    /// It contains the secret request id. To pass the lock on, use the result of ``detach()`` instead.
     public var grant: Grant { self.core.grant }
 
     /// Throws an error if the lock can no longer be relied on.
@@ -135,8 +149,9 @@ public final class Lease: Sendable {
     @discardableResult
     public func release() async -> ReleaseReply {
         guard self.hold.end() else { return self.core.releaseReply ?? .released }
-        guard self.leave() else { return .released }
-        return await self.engine.release(self.core)
+        let isLast = self.leave()
+        if let turn = self.turn { await self.engine.end(turn) }
+        return isLast ? await self.engine.release(self.core) : .released
     }
 
     /// Stops renewing the lock and lets it expire after a delay, even if this process exits earlier.
@@ -192,16 +207,22 @@ public final class Lease: Sendable {
     /// release.
     public var events: AsyncStream<LeaseEvent> { self.core.events() }
 
-    /// Runs work as the owner of this lease.
+    /// Runs work as the owner of this lease, and cancels it before the lock can pass to another holder.
     ///
-    /// Scoped locks of the same resource inside the work re-enter the lock. Without this, they would wait for their own
-    /// owner.
+    /// The work runs in the caller's isolation, and the calling task is not cancelled. Scoped locks of the same resource
+    /// inside the work re-enter the lock. Without this, they would wait for their own owner. Work that releases or
+    /// detaches the lock goes on.
     ///
     /// - Parameter work: The work. Its child tasks inherit the owner.
     /// - Returns: The result of the work.
-    /// - Throws: The error of the work.
-    public func within<Result>(_ work: () async throws -> Result) async rethrows -> Result {
-        let context = OwnerContext(core: self.core, engine: self.engine, outer: OwnerContext.current)
-        return try await OwnerContext.$current.withValue(context, operation: work)
+    /// - Throws: The error of the work, or ``LockError`` with code ``LockError/Code/lost`` when the lock was lost before
+    ///   the work ended.
+    public func within<Result>(_ work: () async throws -> Result) async throws -> Result {
+        try await self.engine.within([self], work: work)
+    }
+
+    /// Does the same for work that cannot throw; call ``checkValid()`` afterwards to learn of a loss.
+    public func within<Result>(_ work: () async -> Result) async -> Result {
+        await self.engine.within([self], work: work)
     }
 }

@@ -64,6 +64,8 @@ final class LeaseCore: Sendable {
     let isExpendable: Bool
     let lease: Duration
     let acquiredAt: Instant
+    /// Of a resumed lock, the lock that keeps other callers from resuming it too.
+    let claim: Lease?
     let state: Mutex<State>
 
     init(
@@ -71,8 +73,10 @@ final class LeaseCore: Sendable {
         localID: RequestID,
         token: FencingToken,
         timeline: LeaseTimeline,
-        acquiredAt: Instant
+        acquiredAt: Instant,
+        claim: Lease? = nil
     ) {
+        self.claim = claim
         self.key = request.key
         self.localID = localID
         self.owner = request.owner
@@ -90,7 +94,7 @@ final class LeaseCore: Sendable {
 
     /// The current grant.
     var grant: Grant {
-        self.state.withLock { state in
+        var grant = self.state.withLock { state in
             Grant(
                 id: self.key.id,
                 resource: self.key.resource,
@@ -101,39 +105,51 @@ final class LeaseCore: Sendable {
                 validUntil: state.end.clockInstant
             )
         }
+        grant.isAttached = true
+        return grant
     }
 
     var mode: LockMode { self.state.withLock { $0.mode } }
     var token: FencingToken { self.state.withLock { $0.token } }
-    var validUntil: Instant { self.state.withLock { $0.end } }
+    var validUntil: Instant {
+        let end = self.state.withLock { $0.end }
+        return self.claim.map { min(end, $0.core.validUntil) } ?? end
+    }
     var loss: LossReason? { self.state.withLock { $0.timeline.loss } }
     var isHeld: Bool { self.state.withLock { $0.isHeld } }
     /// Whether a single handle holds the lock.
     var isHeldOnce: Bool { self.state.withLock { $0.handles.count == 1 } }
     var releaseReply: ReleaseReply? { self.state.withLock { $0.reply } }
+    /// Whether the release has found that the store no longer had the lock.
+    var wasGoneAtRelease: Bool { self.releaseReply == .alreadyLost }
 
     /// Returns whether the holder can rely on the lock at an instant.
     func isValid(at now: Instant) -> Bool {
-        self.state.withLock { $0.isValid(at: now) }
+        self.state.withLock { $0.isValid(at: now) } && self.claim?.core.isValid(at: now) != false
     }
 
-    /// Adds a handle for the same owner, unless the lock was released or lost.
-    func reenter(as mode: LockMode, at now: Instant) throws(LockError) -> HandleModes.Handle? {
-        try self.state.withLock { state throws(LockError) in
-            guard state.mode.covers(mode) else {
-                throw LockError(
-                    .deadlock,
-                    "this owner holds \(self.key.resource) as \(state.mode) and would wait for itself to acquire it as "
-                        + "\(mode); acquire the stronger mode first"
-                )
-            }
-            return state.isValid(at: now) ? state.handles.add(mode) : nil
+    /// Refuses a re-entry in a stronger mode than the lock has.
+    func checkReentry(as mode: LockMode) throws(LockError) {
+        let held = self.mode
+        guard !held.covers(mode) else { return }
+        throw LockError(
+            .deadlock,
+            "this owner holds \(self.key.resource) as \(held) and would wait for itself to acquire it as \(mode); "
+                + "acquire the stronger mode first"
+        )
+    }
+
+    /// Adds a handle, unless the lock was released or lost, or is too weak.
+    ///
+    /// - Parameters:
+    ///   - mode: The mode on which the handle relies; `nil` for the present one, which can be a permit.
+    ///   - now: The current time.
+    /// - Returns: The handle.
+    func addHandle(as mode: LockMode?, at now: Instant) -> HandleModes.Handle? {
+        self.state.withLock { state in
+            guard state.isValid(at: now), mode.map(state.mode.covers) ?? true else { return nil }
+            return state.handles.add(mode ?? state.mode)
         }
-    }
-
-    /// Adds a handle in the present mode, also to a permit, unless the lock was released or lost.
-    func addHandle(at now: Instant) -> HandleModes.Handle? {
-        self.state.withLock { $0.isValid(at: now) ? $0.handles.add($0.mode) : nil }
     }
 
     /// Removes a handle.

@@ -11,14 +11,45 @@ final class OwnerContext: Sendable {
     let owner: OwnerID
     private let core: LeaseCore
     private let engine: Engine
+    private let turn: Turn?
+    private let work: GuardedWork
+    /// The task that waits for the work; `nil` in the outermost scope.
+    private let caller: TaskID?
     private let outer: OwnerContext?
 
-    init(core: LeaseCore, engine: Engine, outer: OwnerContext?) {
-        self.owner = core.owner
-        self.core = core
-        self.engine = engine
+    private init(of lease: Lease, work: GuardedWork, caller: TaskID?, outer: OwnerContext?) {
+        self.owner = lease.core.owner
+        self.core = lease.core
+        self.engine = lease.engine
+        self.turn = lease.turn
+        self.work = work
+        self.caller = caller
         self.outer = outer
     }
+
+    /// Returns the context for work that the current task runs under some leases.
+    static func entering(_ leases: [Lease], with work: GuardedWork) -> OwnerContext? {
+        var context = Self.current
+        let caller = context == nil ? nil : TaskID.current
+        for lease in leases { context = OwnerContext(of: lease, work: work, caller: caller, outer: context) }
+        return context
+    }
+
+    /// This context and the enclosing ones, the innermost first.
+    private var scopes: some Sequence<OwnerContext> { sequence(first: self, next: \.outer) }
+
+    /// Returns the turns that the enclosing scopes have in a lock.
+    func turns(in core: LeaseCore) -> [Turn] { self.scopes.filter { $0.core === core }.compactMap(\.turn) }
+
+    /// Returns a task and those that wait for it in other scopes, as far out as the work under a lock.
+    func callers(of task: TaskID, under core: LeaseCore) -> [TaskID] {
+        let inner = Array(self.scopes.prefix { $0.core !== core })
+        let work = (inner.last?.outer ?? self).work
+        return [task] + inner.filter { $0.work !== work }.compactMap(\.caller)
+    }
+
+    /// Returns whether a task runs the closure of a scope, and so is no child task that such a closure has started.
+    func isClosure(_ task: TaskID) -> Bool { self.scopes.contains { $0.work.task == task } }
 
     /// Returns the lock that this owner holds on a resource in an engine, if any.
     ///
@@ -36,10 +67,10 @@ final class OwnerContext: Sendable {
 
     /// The resources that the current work holds, with their engines.
     var locks: [(resource: Resource, engine: Engine)] {
-        sequence(first: self, next: \.outer).filter(\.core.isHeld).map { ($0.core.key.resource, $0.engine) }
+        self.scopes.filter(\.core.isHeld).map { ($0.core.key.resource, $0.engine) }
     }
 
-    /// The references of the grants that the current work holds in any store, the innermost first.
+    /// The references of the grants that the current work holds in any store, the innermost first, and then its turns.
     var holding: [String] {
         var references: [String] = []
         var context: OwnerContext? = self
@@ -48,6 +79,6 @@ final class OwnerContext: Sendable {
             if next.core.isHeld, !references.contains(reference) { references.append(reference) }
             context = next.outer
         }
-        return references
+        return references + self.scopes.compactMap(\.turn?.reference)
     }
 }

@@ -88,7 +88,7 @@ public final class Barrier: Sendable {
         let pass = try await self.enter(waitingAtMost: waitingAtMost)
         do {
             let outcome = WorkResult<Result>()
-            try await self.locks.supervise(pass.leases) { outcome.put(try await work(pass)) }
+            try await self.locks.engine.supervise(pass.leases) { outcome.put(try await work(pass)) }
             let result = outcome.take()
             try await pass.leave(waitingAtMost: waitingAtMost)
             return result

@@ -45,7 +45,7 @@ public final class BarrierPass: Sendable {
         do {
             try self.checkValid()
             let polling = try Polling(for: waitingAtMost, in: self.locks.engine)
-            await self.hold.release()
+            if await self.hold.release() == .alreadyLost { throw self.locks.engine.lossError(of: self.hold.core) }
             let isEmpty = try await polling.wait {
                 try self.passMarker.checkValid()
                 let rounds = try await Self.rounds(of: self.hold.resource, self.locks)

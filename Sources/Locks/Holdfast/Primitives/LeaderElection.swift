@@ -127,7 +127,7 @@ public final class LeaderElection: Sendable {
         while let term = try await terms.next() {
             var failure: (any Error)?
             do { try await self.locks.holding([term.lease]) { try await work(term) } } catch { failure = error }
-            guard !Task.isCancelled, term.lease.core.loss == nil else { continue }
+            guard !Task.isCancelled, term.lease.core.loss == nil, !term.lease.core.wasGoneAtRelease else { continue }
             self.locks.engine.calls.count(.leader, on: self.resource, error: failure)
             try await afterWork(failure)
         }

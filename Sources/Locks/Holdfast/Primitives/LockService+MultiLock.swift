@@ -59,7 +59,7 @@ extension LockService {
         options: LockOptions,
         _ work: @escaping @Sendable (MultiLease) async throws -> Result
     ) async throws -> Result {
-        let held = try await self.acquireAll(resources, mode: mode, options: options)
+        let held = try await self.acquireAll(resources, mode: mode, options: options.scoped)
         return try await self.holding(held.leases) { try await work(held) }
     }
 
@@ -222,7 +222,9 @@ extension LockService {
         options: LockOptions,
         _ work: @escaping @Sendable (MultiLease) async throws -> Result
     ) async throws -> Result? {
-        guard let held = try await self.tryAcquireAll(resources, mode: mode, options: options) else { return nil }
+        guard let held = try await self.tryAcquireAll(resources, mode: mode, options: options.scoped) else {
+            return nil
+        }
         return try await self.holding(held.leases) { try await work(held) }
     }
 }

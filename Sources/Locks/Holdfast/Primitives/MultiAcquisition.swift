@@ -26,6 +26,8 @@ struct MultiAcquisition: Sendable {
     init(_ resources: [Resource], call: AcquireCall, in engine: Engine) throws(LockError) {
         self.engine = engine
         self.resources = Set(resources).sorted()
+        var call = call
+        call.caller = .current
         self.call = call
         let inherited = OwnerContext.current?.owner ?? engine.configuration.inherited?.owner
         self.owner =
@@ -181,7 +183,7 @@ struct MultiAcquisition: Sendable {
         if contention == .queue, let deadline = self.deadline {
             call.options.waitLimit = max(.zero, self.engine.now.duration(to: deadline))
         }
-        let references = held.reversed().map(\.core.key.id.reference)
+        let references = held.reversed().map(\.core.key.id.reference) + held.compactMap(\.turn?.reference)
         call.inherited = InheritedOwner(
             owner: self.owner,
             holding: references + (self.engine.configuration.inherited?.holding ?? [])

@@ -114,18 +114,19 @@ public final class MultiLease: Sendable {
         return stream
     }
 
-    /// Runs work as the owner of these leases.
-    ///
-    /// Scoped locks of the same resources inside the work re-enter the locks. Without this, they would wait for their
-    /// own owner.
+    /// Runs work as the owner of these leases, and cancels it if one of them is lost; see `Lease.within(_:)`.
     ///
     /// - Parameter work: The work. Its child tasks inherit the owner.
     /// - Returns: The result of the work.
-    /// - Throws: The error of the work.
-    public func within<Result>(_ work: () async throws -> Result) async rethrows -> Result {
-        var context = OwnerContext.current
-        for lease in self.leases { context = OwnerContext(core: lease.core, engine: self.engine, outer: context) }
-        return try await OwnerContext.$current.withValue(context, operation: work)
+    /// - Throws: The error of the work, or ``LockError`` with code ``LockError/Code/lost`` when a lock was lost before
+    ///   the work ended.
+    public func within<Result>(_ work: () async throws -> Result) async throws -> Result {
+        try await self.engine.within(self.leases, work: work)
+    }
+
+    /// Does the same for work that cannot throw; call ``checkValid()`` afterwards to learn of a loss.
+    public func within<Result>(_ work: () async -> Result) async -> Result {
+        await self.engine.within(self.leases, work: work)
     }
 }
 

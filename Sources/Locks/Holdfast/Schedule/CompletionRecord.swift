@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import Synchronization
 
 /// The record that some work is completed: a lock that nobody renews and that expires by itself.
 ///
 /// Records are written to the store directly. The engine would withdraw a request that is cancelled or gets no reply,
 /// and refuses requests once the service has stopped, but the work is completed in all these cases.
 struct CompletionRecord: Sendable {
-    let locks: LockService
+    private let engine: Engine
     let resource: Resource
     /// How long the store keeps the record.
     let retention: Duration
@@ -32,13 +33,18 @@ struct CompletionRecord: Sendable {
                     + retention.brief
             )
         }
-        self.locks = locks
-        self.resource = try name.appending(suffix)
+        self.init(named: try name.appending(suffix), retention: retention, in: locks.engine)
+    }
+
+    /// Creates a record whose name and retention were checked before.
+    init(named resource: Resource, retention: Duration, in engine: Engine) {
+        self.engine = engine
+        self.resource = resource
         self.retention = retention
     }
 
     /// Whether the record ends with the session of the process that wrote it.
-    var endsWithProcess: Bool { self.locks.capabilities.sessionLease != nil }
+    var endsWithProcess: Bool { self.engine.capabilities.sessionLease != nil }
 
     /// Returns how the work ended, or `nil` if it is not completed.
     ///
@@ -46,7 +52,7 @@ struct CompletionRecord: Sendable {
     ///
     /// - Throws: ``LockError`` if the store cannot tell.
     func read() async throws -> Completion? {
-        guard let kind = try await self.locks.completion(at: self.resource) else { return nil }
+        guard let kind = try await self.engine.completion(at: self.resource) else { return nil }
         // Without the copy, the record still lasts as long as the session of its writer.
         if self.endsWithProcess { _ = try? await self.send(kind) }
         return kind
@@ -55,7 +61,7 @@ struct CompletionRecord: Sendable {
     /// Returns whether the work is completed, and waits for the store as a request for a lock does.
     func isSet(waitingAtMost limit: Duration?) async throws -> Bool {
         var failure: any Error = CancellationError()
-        let isSet = try await Polling(for: limit, in: self.locks.engine).wait { () -> Bool? in
+        let isSet = try await Polling(for: limit, in: self.engine).wait { () -> Bool? in
             do {
                 return try await self.read() != nil
             } catch {
@@ -82,9 +88,17 @@ struct CompletionRecord: Sendable {
         }
     }
 
+    /// Writes the record `done` of `once` through outages, and again if a server takes over without it.
+    func keepDone(as background: BackgroundWork) async throws {
+        // Remembered first, because the server can change between its reply and the return of this call.
+        let now = self.engine.now
+        self.engine.state.withLock { $0.completions.add(self.resource, keptFor: self.retention, at: now) }
+        try await background.insisting { try await self.write(.done) }
+    }
+
     /// Returns a new request for the lock that is the record.
     func request(_ kind: Completion) -> LockRequest {
-        let engine = self.locks.engine
+        let engine = self.engine
         return LockRequest(
             id: engine.identifiers.requestID(),
             resource: self.resource,
@@ -98,7 +112,7 @@ struct CompletionRecord: Sendable {
 
     /// - Returns: Whether the record exists.
     private func send(_ kind: Completion) async throws -> Bool {
-        let engine = self.locks.engine
+        let engine = self.engine
         let request = self.request(kind)
         if let records = engine.records {
             try await records.write(record: request)
@@ -110,11 +124,11 @@ struct CompletionRecord: Sendable {
     }
 }
 
-extension LockService {
+extension Engine {
     /// Returns what the completion record of a name says; `nil` if the name is free, or held as a lock.
     func completion(at name: Resource) async throws -> Completion? {
-        if let records = self.engine.records { return try await records.record(at: name)?.completion }
-        return try await self.holders(of: name).first?.completion
+        if let records = self.records { return try await records.record(at: name)?.completion }
+        return try await self.store.status(of: name).holders.first?.completion
     }
 }
 

@@ -50,11 +50,15 @@ extension LockService {
         )
         let completion = try CompletionRecord(of: resource, suffix: "done", retention: retention, on: self)
         if try await completion.isSet(waitingAtMost: options.waitLimit) { return nil }
-        let recorded = Mutex<Result?>(nil)
+        // The answer, as soon as the record is known to exist.
+        let recorded = Mutex<Result??>(nil)
         do {
             return try await self.excludingOthers(from: resource, options: options) { lease in
                 // Another may have done it while this one waited.
-                if try await completion.isSet(waitingAtMost: nil) { return nil }
+                if try await completion.isSet(waitingAtMost: nil) {
+                    recorded.withLock { $0 = .some(nil) }
+                    return nil
+                }
                 try lease.checkValid()
                 let commit = PendingCommit { .completion(completion.request(.done)) }
                 let background = BackgroundWork("record of once", of: resource, in: self.engine, hasStarted: true)
@@ -62,19 +66,19 @@ extension LockService {
                 do {
                     result = try await lease.offering(commit) { try await work(lease) }
                 } catch  where commit.isCommittedInMemory {
-                    _ = try? await background.insisting { try await completion.write(.done) }
+                    try? await completion.keepDone(as: background)
                     throw error
                 }
                 if !commit.isSent {
                     guard self.engine.isStillHeld(lease) else { throw self.engine.lossError(of: lease.core) }
-                    try await background.insisting { try await completion.write(.done) }
+                    try await completion.keepDone(as: background)
                 } else if try await background.insisting(completion.read) == nil {
                     throw LockError(
                         .fenced,
                         "the work has returned, but its transaction has not committed within keptFor"
                     )
                 }
-                recorded.withLock { $0 = .some(result) }
+                recorded.withLock { $0 = .some(.some(result)) }
                 return result
             }
         } catch {
@@ -93,7 +97,9 @@ extension LockService {
         guard name.isRecordName else { return try await self.withLock(name, options: options, work) }
         return try await self.withLock(name.appending("once"), options: options) { lease in
             // Earlier versions lock the name itself. They would take a holder of `NAME/done` for the record of NAME.
-            guard name.endsInTime, try await self.completion(at: name) == nil else { return try await work(lease) }
+            guard name.endsInTime, try await self.engine.completion(at: name) == nil else {
+                return try await work(lease)
+            }
             return try await self.withLock(name, options: options, work)
         }
     }

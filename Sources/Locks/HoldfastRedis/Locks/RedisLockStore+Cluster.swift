@@ -28,8 +28,10 @@ extension RedisLockStore {
     /// - Returns: The number of its master, or 0 if the master is not known yet.
     public func server(of resource: Resource) -> Int {
         guard case .cluster = self.servers else { return 0 }
-        return self.knownMaster(of: resource)?.address.hashValue ?? 0
+        return Self.number(ofServerAt: self.knownMaster(of: resource)?.address)
     }
+
+    static func number(ofServerAt address: RedisAddress?) -> Int { address?.hashValue ?? 0 }
 
     /// Returns all masters.
     func masters() async throws(LockError) -> [RedisMaster] {

@@ -68,14 +68,16 @@ extension RedisLockStore {
         throw ConversionCounter.conflict(conversion.key.resource)
     }
 
-    /// Checks that enough replicas have confirmed an upgrade, and returns to update mode otherwise.
+    /// Returns to update mode after an upgrade that a failover is likely to lose.
     private func confirm(_ conversion: Conversion, by answer: RedisClient.Answer) async throws {
-        guard let shortfall = self.shortfall(of: answer, for: "upgrade") else { return }
-        let back = Conversion(conversion.key, to: .update)
-        let number = self.conversions.next()
-        let minimum = self.minimumToken
-        let command = self.commands.convert(back, number: number, waiting: .none, minimumToken: minimum)
-        _ = try? await self.client.run(command)
-        throw shortfall
+        do {
+            try await self.confirm("upgrade", by: answer)
+        } catch {
+            let back = Conversion(conversion.key, to: .update)
+            let number = self.conversions.next()
+            let command = self.commands.convert(back, number: number, waiting: .none, minimumToken: self.minimumToken)
+            _ = try? await self.client.run(command)
+            throw error
+        }
     }
 }

@@ -17,7 +17,7 @@ import Synchronization
 /// Behind a proxy that may distribute keys over several servers, the store sends a separate command for each lock.
 ///
 /// **Limits.** If a server loses its data, by a restart without persistence or a failover, it loses the locks. Holders
-/// learn this at their next renewal. Other libraries ignore the queue and lock delays of this store.
+/// learn this as soon as they reach the new server. Other libraries ignore the queue and lock delays of this store.
 ///
 /// **Connections.** The store has one connection for commands and one for messages, and with
 /// ``RedisConfiguration/replicas`` another one for commands that wait for replicas. Each is opened at its first use. On
@@ -38,6 +38,8 @@ import Synchronization
 /// **Managed services.** If a server reports its eviction policy neither by `CONFIG` nor in `INFO`, locks work with a
 /// warning, which `onCaution` receives. A plain server takes up to 32 locks in one command, and a proxy one.
 public final class RedisLockStore: LockStore {
+    private final class Replacements: Sendable { let count = Atomic(0) }
+
     /// The address and options of the server.
     public let configuration: RedisConfiguration
 
@@ -58,6 +60,8 @@ public final class RedisLockStore: LockStore {
     let hasLocalWaiters = Atomic(false)
     /// Whether a release can hand the lock to a waiting request of this store without a claim.
     let handsOver: Bool
+    /// How often a server was replaced.
+    private let replacements: Replacements
     private let seen = Mutex(ObservedTokens())
     /// The requests that were sent twice or not answered, of which a late copy may still arrive.
     private let repeated = Mutex<Set<RequestID>>([])
@@ -102,7 +106,20 @@ public final class RedisLockStore: LockStore {
             case .began, .lost: break
             }
         }
-        self.connections = try RedisConnections(configuration, loop: loop, channel: self.channel, onEvent: onEvent)
+        let replacements = Replacements()
+        self.replacements = replacements
+        let onChange = { @Sendable (change: MasterChange) in
+            guard case .replaced(let address) = change else { return handlers.emit(.doubted) }
+            replacements.count.add(1, ordering: .relaxed)
+            handlers.emit(.serverReplaced(server: Self.number(ofServerAt: address)))
+        }
+        self.connections = try RedisConnections(
+            configuration,
+            loop: loop,
+            channel: self.channel,
+            onChange: onChange,
+            onEvent: onEvent
+        )
         let other = MultiThreadedEventLoopGroup.singleton.any()
         var plain = configuration
         (plain.offersExecutor, plain.pollsForReplies) = (false, false)
@@ -210,7 +227,7 @@ public final class RedisLockStore: LockStore {
         self.note(reply, to: request)
         if case .granted = reply {
             self.foreignLocks.forget(request.key)
-            if awaitsReplicas { try await self.confirm(request, by: answer) }
+            if awaitsReplicas || !self.isAlone && !request.isExpendable { try await self.confirm(request, by: answer) }
         }
         return reply
     }
@@ -255,18 +272,22 @@ public final class RedisLockStore: LockStore {
     /// Records a token, so that later tokens exceed it.
     func observe(_ token: FencingToken) { if !self.isAlone { self.seen.withLock { $0.observe(token) } } }
 
-    /// Checks that enough replicas have confirmed a grant, and releases the lock otherwise.
+    /// Releases a grant again that a failover is likely to lose.
     private func confirm(_ request: LockRequest, by answer: RedisClient.Answer) async throws {
-        guard let shortfall = self.shortfall(of: answer, for: "grant") else { return }
-        _ = try? await self.withdraw(request.key)
-        throw shortfall
+        do {
+            try await self.confirm("grant", by: answer)
+        } catch {
+            _ = try? await self.withdraw(request.key)
+            throw error
+        }
     }
 
-    /// Returns an error if too few replicas have confirmed a change; otherwise `nil`.
-    func shortfall(of answer: RedisClient.Answer, for what: String) -> LockError? {
+    /// Checks that enough replicas have confirmed a change, or else that its server was the master at the last poll.
+    func confirm(_ what: String, by answer: RedisClient.Answer) async throws {
         let needed = self.configuration.replicas
-        guard needed > 0, answer.confirmations < needed else { return nil }
-        return LockError(
+        guard needed > 0 else { return try await self.client.confirmMaster(of: "the \(what)", asOf: .lastPoll) }
+        guard answer.confirmations < needed else { return }
+        throw LockError(
             .storeUnavailable,
             """
             \(answer.confirmations) of \(needed) replicas had the \(what) within \(self.configuration.replicaTimeout.brief), \
@@ -288,7 +309,8 @@ public final class RedisLockStore: LockStore {
 
     /// Renews grants; see ``LockStore/renew(_:)``.
     ///
-    /// Takes one round trip. On a cluster, the store sends a command for each slot, all at the same time.
+    /// Takes one round trip. On a cluster, the store sends a command for each slot, all at the same time. Under Sentinel
+    /// and on a cluster, a second round trip makes sure that the server is still the master.
     ///
     /// - Parameter renewals: The renewals, at most ``Limits/maximumRenewalBatch``.
     /// - Returns: A reply for each renewal, in order.
@@ -300,8 +322,17 @@ public final class RedisLockStore: LockStore {
         }
         let client = self.renewals?.client ?? self.client
         let minimum = self.minimumToken
-        return try await self.perSlot(renewals, resource: \.key.resource, orElse: .unknown, by: client) {
+        let replies = try await self.perSlot(renewals, resource: \.key.resource, orElse: .unknown, by: client) {
             self.commands.renew($0, minimumToken: minimum)
+        }
+        guard !self.isAlone else { return replies }
+        do {
+            try await client.confirmMaster(of: "the renewal", asOf: .now)
+            return replies
+        } catch {
+            let losses = replies.map { reply -> RenewReply in if case .lost = reply { reply } else { .unknown } }
+            if losses.allSatisfy({ $0 == .unknown }) { throw error }
+            return losses
         }
     }
 
@@ -311,10 +342,14 @@ public final class RedisLockStore: LockStore {
     /// late copy of it cannot acquire the lock again.
     ///
     /// - Parameter grant: The grant.
-    /// - Returns: Whether the lock was released or already lost.
+    /// - Returns: Whether the lock was released or already lost; `unknown` if a reply was lost, and the lock has
+    ///   passed on since.
     /// - Throws: ``LockError``; the lease then expires by itself unless the release took effect.
     public func release(_ grant: GrantKey) async throws -> ReleaseReply {
-        let reply = try await self.releaseAndHandOver(grant)
+        let replacements = self.replacements.count.load(ordering: .relaxed)
+        var reply = try await self.releaseAndHandOver(grant)
+        // A server that has taken over knows neither the lock nor its release, and may have granted it to another.
+        if reply == .unknown, self.replacements.count.load(ordering: .relaxed) != replacements { reply = .alreadyLost }
         if self.repeated.withLock({ $0.remove(grant.id) }) != nil { _ = try? await self.withdraw(grant) }
         return reply
     }

@@ -120,7 +120,8 @@ package enum ScriptReplies {
         case 1: .released
         // The lock was released before. If the command was sent twice, its first copy did this.
         case 2: isRepeat ? .released : .alreadyLost
-        default: .alreadyLost
+        // The next holder replaces the note of an earlier release.
+        default: isRepeat ? .unknown : .alreadyLost
         }
     }
 

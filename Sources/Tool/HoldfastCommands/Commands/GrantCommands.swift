@@ -74,9 +74,9 @@ package struct AcquireCommand: AsyncParsableCommand {
             }
             do {
                 if let file {
-                    try await file.write(lease.grant, on: service)
+                    try await file.write(lease.grant.detached, on: service)
                 } else {
-                    try Output.text(try GrantSource.encode(lease.grant))
+                    try Output.text(try GrantSource.encode(lease.grant.detached))
                 }
                 _ = try await lease.detach()
             } catch {
@@ -158,7 +158,7 @@ package struct RenewCommand: AsyncParsableCommand {
         let (renewed, isWanted) = try await self.storage.asking { service, _ in
             let lease: Lease
             do {
-                lease = try await service.resume(grant)
+                lease = try await service.resumeForRenewal(grant)
             } catch let error as LockError where error.code == .lost {
                 throw CommandFailure(
                     ExitStatus.lost,

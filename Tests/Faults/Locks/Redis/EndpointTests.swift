@@ -31,6 +31,13 @@ struct EndpointTests {
         }
     }
 
+    /// Makes the new server a replica of the old one.
+    private func replicate() async throws {
+        try self.old.execute("CONFIG", "SET", "repl-diskless-sync-delay", "0")
+        try self.new.execute("REPLICAOF", "127.0.0.1", "\(self.old.port)")
+        try await eventually { try self.new.execute("INFO", "replication").contains("master_link_status:up") }
+    }
+
     /// The client ids of the subscriptions.
     private static func listeners(at server: RedisServer) throws -> [Substring] {
         try server.execute("CLIENT", "LIST", "TYPE", "pubsub").matches(of: /\bid=(\d+)/).map(\.output.1)
@@ -63,6 +70,8 @@ struct EndpointTests {
     @Test(.row("R21"))
     func `both connections leave a former master that still accepts writes`() async throws {
         try await self.afterMove { locks in
+            try await self.replicate()
+            try self.new.execute("REPLICAOF", "NO", "ONE")
             try await eventually("the subscription stays", within: .seconds(15)) {
                 try Self.listeners(at: self.new).count == 1
             }
@@ -70,16 +79,34 @@ struct EndpointTests {
         }
     }
 
-    @Test(.row("R21"), arguments: ["dead", "a replica", "the same"])
-    func `the connections stay unless the address leads to another master`(server: String) async throws {
+    @Test(.row("R21"), arguments: ["dead", "a replica", "the same", "another master", "restarted as a master"])
+    func `the connections stay unless the address leads to the successor of their master`(server: String) async throws {
         if server == "dead" { self.new.kill() }
         if server == "a replica" { try self.new.execute("REPLICAOF", "127.0.0.1", "\(self.old.port)") }
+        if server == "restarted as a master" {
+            try await self.replicate()
+            try self.new.execute("SAVE")
+            try await self.new.restart()
+        }
         try await self.afterMove { locks in
             if server == "the same" { self.endpoint.leadNewConnections(to: self.old.port) }
             let listeners = try Self.listeners(at: self.old)
             try await Task.sleep(for: .seconds(12))
             #expect(try Self.listeners(at: self.old) == listeners)
             #expect(try await locks.withLock("orders") { _ in try self.old.execute("EXISTS", "orders") } == "1")
+        }
+    }
+
+    @Test(.row("R21"))
+    func `a refused login ends the probes, and the open connections go on`() async throws {
+        try self.old.execute("ACL", "SETUSER", "app", "on", ">first", "allkeys", "allchannels", "+@all")
+        try await withLockService(store: RedisLockStore(url: "redis://app:first@127.0.0.1:\(self.old.port)")) { locks in
+            try await locks.withLock("orders") { _ in }
+            try await eventually("no subscription") { try Self.listeners(at: self.old).count == 1 }
+            try self.old.execute("ACL", "SETUSER", "app", "resetpass", ">second")
+            try await Task.sleep(for: .seconds(25))
+            #expect(try self.old.execute("INFO", "errorstats").contains(/WRONGPASS:count=1\b/))
+            try await locks.withLock("orders") { _ in }
         }
     }
 }

@@ -139,14 +139,14 @@ struct OwnershipTests {
             let other = try bench.neighbour()
             try await other.whileRunning {
                 let lease = try await bench.locks.acquire("a", mode: .update, lease: .seconds(10))
-                let early = lease.grant
+                let early = lease.grant.detached
                 try await lease.upgrade()
                 let token = try await lease.detach().fencingToken
                 #expect(token != early.fencingToken)
                 let resumed = try await other.locks.resume(early)
                 #expect(resumed.mode == .exclusive)
                 #expect(resumed.fencingToken == token)
-                let exclusive = resumed.grant
+                let exclusive = resumed.grant.detached
                 try await resumed.downgrade(to: .shared)
                 _ = try await resumed.detach()
                 let again = try await bench.locks.resume(exclusive)

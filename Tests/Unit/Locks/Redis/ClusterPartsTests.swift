@@ -19,6 +19,20 @@ struct ClusterPartsTests {
         .array([.integer(first), .integer(last)] + nodes)
     }
 
+    @Test
+    func `a promoted replica is a successor, and a node that is given slots is none`() throws {
+        func map(_ ranges: RedisReply...) throws -> SlotMap { try SlotMap(.array(ranges), from: Self.asked) }
+        let kept = Self.range(10, 19, Self.node("b", 1))
+        let before = try map(Self.range(0, 9, Self.node("a", 1), Self.node("replica", 1)), kept)
+        for host in ["replica", "unknown replica"] {
+            let after = try map(Self.range(0, 9, Self.node(host, 1)), kept)
+            #expect(after.successors(since: before) == [RedisAddress(host: host, port: 1)])
+        }
+        let grown = try map(Self.range(0, 4, Self.node("a", 1)), Self.range(5, 9, Self.node("new", 1)), kept)
+        #expect(grown.successors(since: before) == [])
+        #expect(try map(Self.range(0, 19, Self.node("b", 1))).successors(since: before) == [])
+    }
+
     @Test(arguments: [
         ("x", 16_287), ("a", 15_495), ("b", 3300), ("c", 7365), ("{0}.x", 13_907), ("y{1}", 9842), ("{2}{x}", 5649),
         ("hf:{x}:q", 16_287), ("123456789", 0x31C3), ("", 0),

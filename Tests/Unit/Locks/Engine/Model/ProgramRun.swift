@@ -81,7 +81,9 @@ struct ProgramRun: Sendable {
                 return lease
             }
         }
-        try await lease.within { try await self.run(step.children, holding: outer.merging([step.name: locks]) { $1 }) }
+        try await OwnerContext.$current.withValue(.entering([lease], with: GuardedWork())) {
+            try await self.run(step.children, holding: outer.merging([step.name: locks]) { $1 })
+        }
         try await self.awaitTurn(step.turn)
         await lease.release()
     }

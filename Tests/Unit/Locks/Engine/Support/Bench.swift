@@ -90,6 +90,13 @@ struct Bench: Sendable {
         try Bench(simulation: self.simulation, store: ScriptedStore(sharing: self.store), settings: settings)
     }
 
+    /// Makes the store lose some locks, and tell nobody.
+    func loseSilently(_ resources: Resource...) async throws {
+        self.store.script.withLock { $0.losesSignals = true }
+        defer { self.store.script.withLock { $0.losesSignals = false } }
+        for resource in resources { _ = try await self.store.forceRelease(resource) }
+    }
+
     /// Whether nothing is held, waited for or resting.
     func isAllFree() async throws -> Bool { try await self.store.survey(.all, after: nil).resources.isEmpty }
 
@@ -142,6 +149,13 @@ final class Occupancy: Sendable {
     }
 
     func leave() { self.state.withLock { $0.inside -= 1 } }
+
+    /// Stays inside for a second.
+    func visit(on bench: Bench) async throws {
+        self.enter()
+        defer { self.leave() }
+        try await bench.sleep(.seconds(1))
+    }
 
     var most: Int { self.state.withLock { $0.most } }
     var visits: Int { self.state.withLock { $0.visits } }
