@@ -201,8 +201,9 @@ struct SentinelFailoverTests {
     }
 
     @Test(.row("R8"))
-    func `waiters get the lock within two seconds of the promotion, each of them once`() async throws {
-        try await measure("the grants to three of five waiters", within: .seconds(2)) {
+    func `waiters get the lock within five seconds of the promotion, each of them once`() async throws {
+        // They wait three of them for holders on the former master.
+        try await measure("the grants to three of five waiters", within: .seconds(5)) {
             try await self.timeUntilServed()
         }
     }

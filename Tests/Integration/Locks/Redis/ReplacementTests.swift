@@ -55,7 +55,7 @@ struct ReplacementTests {
         async let reply = store.release(held.key)
         try await eventually { try server.execute("EXISTS", "a") == "0" }
         if meanwhile == "passed on" {
-            #expect(try await RedisLockStore(url: server.calm).acquire(Make.request("a")).token != nil)
+            try await withLockService(store: RedisLockStore(url: server.calm)) { try await $0.withLock("a") { _ in } }
         }
         if meanwhile == "restarted" { proxy.leadNewConnections(to: successor.port) }
         proxy.pass()
