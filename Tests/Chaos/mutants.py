@@ -184,7 +184,7 @@ MUTANTS = [
     ),
     Mutant(
         "primary", "a pool stays with its primary", "postgres", "Clients/HoldfastPostgresClient/PrimarySearch.swift",
-        "$0.serverStart != start }", "$0.serverStart.isEmpty }", change="left-alone",
+        "found.start == self.run?.start ? []", "!found.start.isEmpty ? []", change="left-alone",
     ),
     Mutant(
         "file", "a store keeps a lock file that was deleted", "sqlite", "Locks/HoldfastSQLiteLocks/Connection.swift",

@@ -36,6 +36,8 @@ package final class Libpq: @unchecked Sendable {
     /// Set by a warning that a commit has not waited for its standby.
     private final class Warnings: Sendable { let isUnconfirmed = Atomic(false) }
 
+    private static let wrongPassword = "password authentication failed"
+
     /// Whether statements were sent, and their outcome was not taken.
     private(set) var isBusy = false
     private var isInPipeline = false
@@ -133,7 +135,8 @@ package final class Libpq: @unchecked Sendable {
     /// - Throws: The failure, unless this login succeeds.
     private func logInAgain(isQuick: Bool) throws(PostgresFailure) {
         let message = self.lastFailure.description
-        if unsafe PQconnectionNeedsPassword(self.handle.pointer) == 1 {
+        // Servers count wrong passwords, so one is not sent again if the message is clear.
+        if unsafe PQconnectionNeedsPassword(self.handle.pointer) == 1 || message.contains(Self.wrongPassword) {
             throw PostgresFailure(message, state: PostgresFailure.loginRefused)
         }
         // Only a server asks for a password, so that one is not silent.

@@ -71,6 +71,9 @@ package final class LibpqSession: PostgresSession {
 
     package var isClosed: Bool { self.state.withLock { $0.end != nil || $0.isRetired } }
 
+    /// Whether the session is open, and not the one that listens, which can stay half open for a long time.
+    var runsStatements: Bool { self.state.withLock { $0.end == nil && $0.onNotification.isEmpty } }
+
     package func query(_ statement: String) async throws -> [String] {
         try await self.run(PostgresStatement(statement, usesPathOfRole: true))
     }

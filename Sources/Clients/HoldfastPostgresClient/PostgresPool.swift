@@ -19,8 +19,9 @@ public import HoldfastCore
 /// A statement that takes too long is cancelled in the server, and its connection counts until its backend has ended.
 /// If the connection stays silent, one further login ends that backend.
 ///
-/// While the pool is in use, one further login every 10 s finds out whether its address leads to another primary. All
-/// connections then move there.
+/// While the pool is in use, one further login every 10 s finds out whether its address leads to the successor of its
+/// server, which has a later timeline of the same system. All connections then move there. A refused login ends these
+/// checks until the pool has logged in again.
 ///
 /// The URLs of Vapor's driver work too: `postgres+tcp://`, `postgres+uds://USER@/DIRECTORY/.s.PGSQL.5432#DATABASE`, and
 /// `tlsmode=` or `tls=`. TLS then verifies the host name and the certificate, against the system's roots or

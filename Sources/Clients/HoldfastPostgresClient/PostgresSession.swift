@@ -101,6 +101,9 @@ public struct PostgresFailure: Error, Sendable, CustomStringConvertible {
     /// Whether the statement has had no effect, because of a lock of another transaction.
     package var isLockTimeout: Bool { self.state == Self.lockTimeout }
 
+    /// Whether the role may not ask for the start of the server.
+    var deniesStartOfServer: Bool { self.state == "42501" && self.description.contains("pg_postmaster_start_time") }
+
     /// Whether the schema or a function is missing.
     package var isNotInstalled: Bool { ["3F000", "42883"].contains(self.state) }
 

@@ -100,7 +100,7 @@ struct Monitor: Sendable {
     @Sendable private func recordConnections() async {
         guard self.countsConnections else { return }
         let sessions = "pg_stat_activity WHERE usename = 'app' GROUP BY application_name"
-        let columns = "count(*), bool_or(query = '' OR query ~ 'pg_postmaster_start_time'), application_name"
+        let columns = "count(*), bool_or(query = '' OR query ~ 'transaction_read_only'), application_name"
         // During a fault there is nothing to count.
         for row in (try? await self.database.rows(columns, from: sessions)) ?? [] {
             let connections = History.Connections(

@@ -33,6 +33,47 @@ struct EndpointTests {
         }
     }
 
+    @Test(.row("P10"), arguments: [true, false])
+    func `a pool does not follow its address to a former primary or to another system`(isFormer: Bool) async throws {
+        let other = try await PostgresServer()
+        let present = try await PostgresServer(following: isFormer ? other : nil)
+        try await present.promote()
+        let endpoint = try FaultProxy(to: present.port, isFramed: false)
+        let pool = try PostgresPool(url: present.url(through: [endpoint.port]))
+        let port = "SELECT inet_server_port()::text FROM pg_sleep(0.1)"
+        #expect(try await pool.query(port) == ["\(present.port)"])
+        endpoint.leadNewConnections(to: other.port)
+        let end = ContinuousClock.now + .seconds(13)
+        while .now < end { try #require(try await pool.query(port) == ["\(present.port)"]) }
+        if isFormer {
+            // The second statement makes the pool log in.
+            async let second = pool.query(port)
+            #expect(try await pool.query(port) + second == ["\(present.port)", "\(present.port)"])
+        }
+
+        // So looks a restore from a backup.
+        present.process.kill()
+        try await eventually { (try? await pool.query(port)) == ["\(other.port)"] }
+    }
+
+    @Test(.row("P10"))
+    func `a refused login ends the checks, and open connections go on working`() async throws {
+        let server = try await PostgresServer()
+        let pool = try PostgresPool(url: server.url())
+        _ = try await pool.query("SELECT ''")
+        try await server.execute("ALTER ROLE app PASSWORD 'changed'")
+        let end = ContinuousClock.now + .seconds(24)
+        while .now < end { _ = try await pool.query("SELECT '' FROM pg_sleep(0.1)") }
+        #expect(server.log.split(separator: "\n").count { $0.contains("password authentication failed") } == 1)
+
+        try await server.execute("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'app'")
+        try await eventually {
+            do throws(PostgresFailure) { return try await pool.query("SELECT ''").isEmpty } catch {
+                return error.isRefusal && error.description.contains("password")
+            }
+        }
+    }
+
     @Test(.row("P10"))
     func `a statement in progress gets its reply, and the next ones go to the new primary`() async throws {
         let old = try await PostgresServer()
