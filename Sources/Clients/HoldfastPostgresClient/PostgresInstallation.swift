@@ -45,6 +45,9 @@ package struct PostgresInstallation: Sendable {
     /// Whether `unsafe.sql` has found a function, of whichever part.
     var hasUnsafeFunction: Bool { self.rows.contains("unsafe") }
 
+    /// Whether this role may ask for the start of the server.
+    var tellsStart: Bool { self.rows.contains("start") }
+
     /// The first defects in one line.
     var summary: String {
         let descriptions = self.defects.prefix(3).map(\.description) + (self.defects.count > 3 ? ["and more"] : [])

@@ -193,6 +193,8 @@ extension PostgresPool {
     ///   - installs: Whether to install a missing part and migrate an outdated one, if the settings allow that.
     ///   - priority: Its rank in the wait for a connection.
     ///   - turn: The connection of that rank for which a batcher has already waited.
+    ///   - onServer: Gets the start of the server that has answered, before the rows are returned; `nil` if the role may
+    ///     not ask. Behind a pooler, each statement of a connection can reach another server.
     ///   - function: Returns the function with its arguments, or `nil` if the installed version has none. Each argument
     ///     that is no text needs its type, so that no overload is a better match.
     /// - Returns: The rows.
@@ -202,21 +204,33 @@ extension PostgresPool {
         installs: Bool = true,
         priority: PostgresPriority = .lock,
         turn: PostgresTurn? = nil,
+        onServer: ((String?) -> Void)? = nil,
         function: (PostgresInstallation) -> PostgresStatement?
     ) async throws(PostgresFailure) -> [String] {
         let installs = installs && self.settings.installs
-        func select(_ call: PostgresStatement) async throws(PostgresFailure) -> [String] {
+        func select(_ call: PostgresStatement, in installation: PostgresInstallation) async throws(PostgresFailure)
+            -> [String]
+        {
+            let asksStart = onServer != nil && installation.tellsStart
+            let function = "\"\(self.settings.schema)\".\(call.text)"
             var statement = call
-            statement.text = "SELECT \"\(self.settings.schema)\".\(call.text)"
-            if let turn { return try await turn.run(statement) }
-            return try await self.run(statement, priority: priority)
+            // A row of its own for the start would cost the server more to plan.
+            statement.text =
+                asksStart
+                ? "SELECT pg_catalog.concat(\(PrimaryRun.startExpression), \(function))" : "SELECT \(function)"
+            let rows =
+                if let turn { try await turn.run(statement) } else { try await self.run(statement, priority: priority) }
+            guard let first = rows.first else { return [] }
+            onServer?(asksStart ? String(first.utf8.prefix(PrimaryRun.startLength)) : nil)
+            return asksStart ? rows.map { String(Substring($0.utf8.dropFirst(PrimaryRun.startLength))) } : rows
         }
         // A renewal has a deadline, so it leaves migrations to other calls.
         let known =
             priority == .renewal ? self.installer.last(script) : self.installer.known(script, installs: installs)
-        if let call = known.flatMap(function) {
-            do { return try await select(call) } catch  where error.isNotInstalled {
-                // The schema was dropped, or restored from a backup of another version.
+        if let known, let call = function(known) {
+            do { return try await select(call, in: known) } catch {
+                // The schema was dropped or restored from a backup of another version, or the right to ask was revoked.
+                guard error.isNotInstalled || error.deniesStartOfServer else { throw error }
             }
         }
         // The look needs a connection too, and the pool may have only one.
@@ -226,6 +240,6 @@ extension PostgresPool {
             let cause = found.obstacle.map { " (\($0))" } ?? ""
             throw PostgresFailure("the tables of Holdfast are not migrated\(cause)", state: "42883")
         }
-        return try await select(call)
+        return try await select(call, in: found)
     }
 }

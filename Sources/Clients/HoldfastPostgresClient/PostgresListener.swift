@@ -40,7 +40,7 @@ package final class PostgresListener: Sendable {
     /// Why the last attempt to listen has failed.
     package var failure: PostgresFailure? { self.state.withLock { $0.failure } }
 
-    /// Ends the present or the next ``wait(isUrgent:)``.
+    /// Ends the present or the next ``wait(isUrgent:watchesServer:)``.
     package func wake() {
         self.state.withLock { state in
             state.isWoken = true
@@ -51,7 +51,12 @@ package final class PostgresListener: Sendable {
     /// Returns when it is time to look again, or the task is cancelled.
     ///
     /// Unless it is urgent, the first call does not connect, so that a short program needs no connection for this.
-    package func wait(isUrgent: Bool) async {
+    ///
+    /// - Parameters:
+    ///   - isUrgent: Whether something depends on the next look.
+    ///   - watchesServer: Returns whether to look each second although notifications arrive, because a dead server
+    ///     sends none.
+    package func wait(isUrgent: Bool, watchesServer: @escaping @Sendable () -> Bool = { false }) async {
         let isFirst = self.state.withLock { state in
             defer { state.nextAttempt = state.nextAttempt ?? .now }
             return state.nextAttempt == nil
@@ -67,9 +72,12 @@ package final class PostgresListener: Sendable {
         }
         guard !isWoken else { return }
         let limit = self.isListening ? Self.silence : isUrgent ? Self.urgentInterval : Self.interval
+        let end = ContinuousClock.now + limit
         await withDiscardingTaskGroup { group in
             group.addTask {
-                try? await Task.sleep(for: limit)
+                repeat {
+                    try? await Task.sleep(for: min(limit, Self.interval))
+                } while .now < end && !Task.isCancelled && !watchesServer()
                 sleeper.finish()
             }
             for await _ in stream {}

@@ -20,6 +20,9 @@ struct LockReply {
 
     var verdict: String { self.head[0] }
 
+    /// Whether the lines are the holders that keep a request from its lock.
+    var isBlocked: Bool { self.verdict == "waiting" || self.verdict == "busy" }
+
     /// Returns a number after the verdict.
     func number(at index: Int = 1) throws -> Int64 { try Self.number(self.head.dropFirst(index).first) }
 

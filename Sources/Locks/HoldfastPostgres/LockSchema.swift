@@ -8,7 +8,8 @@ enum LockSchema {
     static let jobs = "job_run_v1"
     /// The marker of the records of `once`.
     static let version3 = "lock_complete_v3"
-    private static let version2 = "lock_run_v2"
+    /// The marker of plain holds, and of the keys by which a fence is found.
+    static let version2 = "lock_run_v2"
 
     static let script = PostgresScript(
         steps: [

@@ -55,7 +55,10 @@ extension PostgresLockStore: DiagnosableStore {
 }
 
 extension PostgresLockStore: InstallingStore, WarningSource {
-    package func onWarning(_ handler: @escaping Handler) { self.pool.serve(LockSchema.script, onWarning: handler) }
+    package func onWarning(_ handler: @escaping Handler) {
+        self.pool.serve(LockSchema.script, onWarning: handler)
+        self.abandonedFences.onWarning(handler)
+    }
 
     package func awaitsInstallation() async -> Bool {
         guard self.pool.settings.installs else { return false }

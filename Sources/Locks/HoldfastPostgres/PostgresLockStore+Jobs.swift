@@ -5,7 +5,7 @@ import HoldfastPostgresClient
 
 extension PostgresLockStore: JobStore {
     /// Creates the queue in which the commands of all schedules share one connection.
-    static func jobBatcher(on pool: PostgresPool) -> WriteBatcher {
+    static func jobBatcher(on pool: PostgresPool, for mailbox: Mailbox) -> WriteBatcher {
         let commands = BlockedRows.Commands(of: LockSchema.script, trial: "holdfast.job_run_v1($1)") {
             $0.hasPrefix("write\t") ? LockCommand.name(in: $0) : nil
         }
@@ -15,7 +15,12 @@ extension PostgresLockStore: JobStore {
             let argument = timeout.applied(before: batch.lines.sqlLiteral)
             let writes = batch.lines.contains("write\t")
             do throws(PostgresFailure) {
-                return try await pool.call(of: LockSchema.script, installs: writes, turn: batch.turn) {
+                return try await pool.call(
+                    of: LockSchema.script,
+                    installs: writes,
+                    turn: batch.turn,
+                    onServer: mailbox.note(server:)
+                ) {
                     $0.has(LockSchema.jobs) ? PostgresStatement("job_run_v1(\(argument))") : nil
                 }
             } catch {

@@ -17,8 +17,9 @@ import Synchronization
 ///   for the rest of its lease, at most a minute.
 /// - A transaction of yours that calls `lease.fence`, or runs `SELECT SCHEMA.check(NAME, TOKEN)`, fails unless that
 ///   grant holds the lock. Otherwise the lock passes to nobody else before the transaction has ended.
-/// - A failover to an asynchronous standby can lose the most recent grants. Fencing tokens still grow, because they
-///   follow the clock.
+/// - A failover to an asynchronous standby can lose the most recent grants. So each reply names its server, and the store
+///   signals `serverReplaced` at a new one. While a lock is held, it asks at least once a second.
+///   Fencing tokens still grow, because they follow the clock.
 ///
 /// ### The fence
 ///
@@ -31,9 +32,13 @@ import Synchronization
 /// - Renewals go on during the transaction. A downgrade is refused until it has ended.
 /// - An upgrade continues the grant, so the holder's own transactions do not delay it. A snapshot from before it still
 ///   passes with the former token, and keeps the upgraded lock.
+/// - A request ends a transaction that keeps a grant which is over, once the session has been silent for as long as the
+///   lock was held, from 5 to 30 s. After a release it waits at least a minute. It spares a commit in progress, and a
+///   transaction that has also checked a grant that is still valid.
 /// - The first waiter polls for the end of the transaction, every 50 ms at first and every 500 ms after some seconds.
 /// - So that `holdfast why` can name it, a transaction takes a shared advisory lock for each of the first 16 grants
-///   that it checks. One with that many, or from before the migration, is named with "possibly for another lock".
+///   that it checks. One with that many, or from before the migration, is named with "possibly for another lock",
+///   and is not ended for a further grant. Neither is a prepared transaction.
 ///
 /// ### Migration
 ///
@@ -59,6 +64,9 @@ import Synchronization
 ///
 /// - Of several hosts, the store uses the first that accepts its login and writes. Each has 2 s to connect, and a
 ///   single host has `timeout` + 1 s. While one is down, the refusal of another counts as an outage.
+/// - A login that finds a new server asks the remaining hosts too, and is refused if a second server accepts writes. A
+///   running store does not go back to a server with an earlier timeline, unless that is at the same address and all
+///   connections have ended, as after a restore.
 /// - If a cancelled statement's connection stays silent, one further login ends its backend. If that login hangs too,
 ///   the next follows after a minute. A program waits up to 2 s for its cancellations when it exits.
 /// - A login that the server leaves unanswered cannot be cancelled, and neither can the commit of a killed process.
@@ -82,6 +90,7 @@ public final class PostgresLockStore: LockStore {
     private static let longestWaitOfRenewal: Duration = .milliseconds(250)
 
     let mailbox: Mailbox
+    let abandonedFences: AbandonedFences
     private let commands: WriteBatcher
     /// Renewals and reads do not queue behind other commands.
     private let renewals: WriteBatcher
@@ -94,12 +103,18 @@ public final class PostgresLockStore: LockStore {
     public init(_ pool: PostgresPool) {
         let mailbox = Mailbox()
         (self.pool, self.mailbox) = (pool, mailbox)
+        self.abandonedFences = AbandonedFences(in: pool)
         self.commands = Self.batcher(on: pool, for: mailbox, priority: .lock)
         self.renewals = Self.batcher(on: pool, for: mailbox, priority: .renewal)
-        self.jobCommands = Self.jobBatcher(on: pool)
+        self.jobCommands = Self.jobBatcher(on: pool, for: mailbox)
         self.reads = PostgresBatcher(in: pool, priority: .lock) { batch throws(PostgresFailure) in
             do throws(PostgresFailure) {
-                return try await pool.call(of: LockSchema.script, installs: false, turn: batch.turn) {
+                return try await pool.call(
+                    of: LockSchema.script,
+                    installs: false,
+                    turn: batch.turn,
+                    onServer: mailbox.note(server:)
+                ) {
                     PostgresStatement("lock_read_v\(LockSchema.version(of: $0))(\(batch.lines.sqlLiteral))")
                 }
             } catch {
@@ -131,9 +146,13 @@ public final class PostgresLockStore: LockStore {
     /// - Throws: `LockError`.
     public func acquire(_ request: LockRequest) async throws -> AcquireReply {
         try self.capabilities.check(request)
-        let reply = try await self.send(LockCommand.acquire(request)).acquired(request.resource)
+        let reply = try await self.request(LockCommand.acquire(request), of: request.resource).acquired(
+            request.resource
+        )
         switch reply {
-        case .granted(let token): self.mailbox.note(token: token, for: request.id)
+        case .granted(let token):
+            self.mailbox.note(token: token, for: request.id)
+            self.mailbox.note(lease: request.lease, of: request.id)
         case .waiting(let waiting): self.mailbox.note(waiting, for: request.id)
         case .busy, .finished: self.mailbox.forget(request.id)
         }
@@ -149,6 +168,7 @@ public final class PostgresLockStore: LockStore {
             throw LockError(.invalidArgument, "\(renewals.count) renewals in one call; the limit is \(limit)")
         }
         guard !renewals.isEmpty else { return [] }
+        for renewal in renewals { self.mailbox.note(lease: renewal.lease, of: renewal.key.id) }
         let rows = try await self.reporting {
             try await self.renewals.send(renewals.map(LockCommand.renew), waitingAtMost: Self.longestWaitOfRenewal)
         }
@@ -161,7 +181,7 @@ public final class PostgresLockStore: LockStore {
     ///
     /// - Throws: `LockError`.
     public func release(_ grant: GrantKey) async throws -> ReleaseReply {
-        self.mailbox.forget(grant.id)
+        self.mailbox.noteEnd(of: grant.id)
         // A request that was made meanwhile then does not have to queue.
         return try await self.send(LockCommand.release(grant), goesFirst: true).ended() == .released
             ? .released : .alreadyLost
@@ -171,7 +191,7 @@ public final class PostgresLockStore: LockStore {
     ///
     /// - Throws: `LockError`.
     public func withdraw(_ request: GrantKey) async throws -> WithdrawReply {
-        self.mailbox.forget(request.id)
+        self.mailbox.noteEnd(of: request.id)
         return try await self.send(LockCommand.withdraw(request)).ended()
     }
 
@@ -179,7 +199,8 @@ public final class PostgresLockStore: LockStore {
     ///
     /// - Throws: `LockError`; with code `storeRefused` for a downgrade while an open transaction has checked the grant.
     public func convert(_ conversion: Conversion) async throws -> ConvertReply {
-        let reply = try await self.send(LockCommand.convert(conversion)).converted(conversion.key.resource)
+        let resource = conversion.key.resource
+        let reply = try await self.request(LockCommand.convert(conversion), of: resource).converted(resource)
         switch reply {
         case .converted(let token): self.mailbox.note(token: token, for: conversion.key.id)
         case .waiting(let waiting): self.mailbox.note(waiting, for: conversion.key.id)
@@ -261,13 +282,15 @@ public final class PostgresLockStore: LockStore {
                 if isFatal, !hasAnswered { throw self.error(for: error) }
                 // Requests report the outage.
                 if !error.isNotInstalled { try? await Task.sleep(for: .milliseconds(250)) }
+                // Holders have to meet the next server before others take their locks there.
+                if error.endsSession, self.mailbox.hasHolders { continue }
             }
             if self.mailbox.hasMore {
                 // The server allows the next sweep after twice the time of the last one, and until then reports no work.
                 let rest = self.mailbox.hasWaiting ? .zero : start.duration(to: .now) * 2
                 try? await Task.sleep(for: rest + .milliseconds(10))
             } else {
-                await listener.wait(isUrgent: self.mailbox.hasWaiting)
+                await listener.wait(isUrgent: self.mailbox.hasWaiting) { self.mailbox.hasHolders }
             }
         }
     }
@@ -292,14 +315,15 @@ public final class PostgresLockStore: LockStore {
                     of: LockSchema.script,
                     installs: batch.count > 0,
                     priority: priority,
-                    turn: batch.turn
+                    turn: batch.turn,
+                    onServer: mailbox.note(server:)
                 ) {
                     PostgresStatement("lock_run_v\(LockSchema.version(of: $0))(\(arguments))")
                 }
                 mailbox.deliver(rows.last ?? "")
                 return rows
             } catch {
-                if !error.isNotInstalled, !error.isLockTimeout { mailbox.noteFailure() }
+                if !error.isNotInstalled, !error.isLockTimeout { mailbox.note(error) }
                 throw error
             }
         }
@@ -307,6 +331,15 @@ public final class PostgresLockStore: LockStore {
 
     func send(_ command: String, goesFirst: Bool = false) async throws -> LockReply {
         try await self.reporting { LockReply(try await self.commands.send([command], goesFirst: goesFirst)[0]) }
+    }
+
+    /// Sends a command that holders can block, and sends it again if a transaction of a dead holder had to be ended.
+    private func request(_ command: String, of resource: Resource) async throws -> LockReply {
+        let reply = try await self.send(command)
+        guard reply.isBlocked, await self.abandonedFences.end(of: try reply.holders(), on: resource) else {
+            return reply
+        }
+        return try await self.send(command)
     }
 
     private func read(_ command: String) async throws -> LockReply {

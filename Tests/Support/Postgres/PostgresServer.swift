@@ -198,17 +198,22 @@ package final class PostgresServer: Sendable {
     }
 
     /// Starts a PgBouncer in transaction mode in front of the server, with that many connections for each role.
-    package func pooler(roles: [String] = [role], connections: Int = 8) async throws -> TestServer {
+    ///
+    /// It connects to the port `target` if that is given, and the ordinary role may use its console.
+    package func pooler(roles: [String] = [role], connections: Int = 8, to target: UInt16? = nil) async throws
+        -> TestServer
+    {
         try await TestServer(scheme: "pgbouncer") { port, directory in
             let settings = """
                 [databases]
-                * = host=127.0.0.1 port=\(self.port)
+                * = host=127.0.0.1 port=\(target ?? self.port)
                 [pgbouncer]
                 listen_addr = 127.0.0.1
                 listen_port = \(port)
                 unix_socket_dir =
                 auth_type = scram-sha-256
                 auth_file = \(directory)/users
+                admin_users = \(Self.role)
                 pool_mode = transaction
                 default_pool_size = \(connections)
                 max_client_conn = 900
