@@ -193,8 +193,6 @@ extension PostgresPool {
     ///   - installs: Whether to install a missing part and migrate an outdated one, if the settings allow that.
     ///   - priority: Its rank in the wait for a connection.
     ///   - turn: The connection of that rank for which a batcher has already waited.
-    ///   - onServer: Gets the start of the server that has answered, before the rows are returned; `nil` if the role may
-    ///     not ask. Behind a pooler, each statement of a connection can reach another server.
     ///   - function: Returns the function with its arguments, or `nil` if the installed version has none. Each argument
     ///     that is no text needs its type, so that no overload is a better match.
     /// - Returns: The rows.
@@ -204,14 +202,13 @@ extension PostgresPool {
         installs: Bool = true,
         priority: PostgresPriority = .lock,
         turn: PostgresTurn? = nil,
-        onServer: ((String?) -> Void)? = nil,
         function: (PostgresInstallation) -> PostgresStatement?
     ) async throws(PostgresFailure) -> [String] {
         let installs = installs && self.settings.installs
         func select(_ call: PostgresStatement, in installation: PostgresInstallation) async throws(PostgresFailure)
             -> [String]
         {
-            let asksStart = onServer != nil && installation.tellsStart
+            let asksStart = call.onServer != nil && installation.tellsStart
             let function = "\"\(self.settings.schema)\".\(call.text)"
             var statement = call
             // A row of its own for the start would cost the server more to plan.
@@ -221,7 +218,7 @@ extension PostgresPool {
             let rows =
                 if let turn { try await turn.run(statement) } else { try await self.run(statement, priority: priority) }
             guard let first = rows.first else { return [] }
-            onServer?(asksStart ? String(first.utf8.prefix(PrimaryRun.startLength)) : nil)
+            call.onServer?(asksStart ? String(first.utf8.prefix(PrimaryRun.startLength)) : nil)
             return asksStart ? rows.map { String(Substring($0.utf8.dropFirst(PrimaryRun.startLength))) } : rows
         }
         // A renewal has a deadline, so it leaves migrations to other calls.

@@ -15,6 +15,7 @@ public struct PostgresStatement: Sendable {
     ///
     /// It is `nil` if the statement looks up a table of the application, and needs the path of the role.
     public let searchPath: String?
+    private(set) var onServer: (@Sendable (String?) -> Void)?
 
     /// Creates a statement.
     ///
@@ -27,6 +28,16 @@ public struct PostgresStatement: Sendable {
         self.text = text
         self.parameters = parameters
         self.searchPath = usesPathOfRole ? nil : Self.safeSearchPath
+    }
+
+    /// Returns this call of a function, which also asks for its server; behind a pooler, that can change at any time.
+    ///
+    /// - Parameter onServer: Gets the start of the server before the rows are returned; `nil` if the role may not ask.
+    /// - Returns: The call, for `PostgresPool.call(of:)`.
+    package func reportingServer(to onServer: @escaping @Sendable (String?) -> Void) -> PostgresStatement {
+        var statement = self
+        statement.onServer = onServer
+        return statement
     }
 
     /// The SQL with constants in place of the parameters.

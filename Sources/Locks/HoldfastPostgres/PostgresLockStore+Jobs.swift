@@ -15,13 +15,9 @@ extension PostgresLockStore: JobStore {
             let argument = timeout.applied(before: batch.lines.sqlLiteral)
             let writes = batch.lines.contains("write\t")
             do throws(PostgresFailure) {
-                return try await pool.call(
-                    of: LockSchema.script,
-                    installs: writes,
-                    turn: batch.turn,
-                    onServer: mailbox.note(server:)
-                ) {
-                    $0.has(LockSchema.jobs) ? PostgresStatement("job_run_v1(\(argument))") : nil
+                let call = PostgresStatement("job_run_v1(\(argument))").reportingServer { mailbox.note(server: $0) }
+                return try await pool.call(of: LockSchema.script, installs: writes, turn: batch.turn) {
+                    $0.has(LockSchema.jobs) ? call : nil
                 }
             } catch {
                 guard error.isNotInstalled, pool.settings.installs, !writes else { throw error }

@@ -109,13 +109,9 @@ public final class PostgresLockStore: LockStore {
         self.jobCommands = Self.jobBatcher(on: pool, for: mailbox)
         self.reads = PostgresBatcher(in: pool, priority: .lock) { batch throws(PostgresFailure) in
             do throws(PostgresFailure) {
-                return try await pool.call(
-                    of: LockSchema.script,
-                    installs: false,
-                    turn: batch.turn,
-                    onServer: mailbox.note(server:)
-                ) {
+                return try await pool.call(of: LockSchema.script, installs: false, turn: batch.turn) {
                     PostgresStatement("lock_read_v\(LockSchema.version(of: $0))(\(batch.lines.sqlLiteral))")
+                        .reportingServer { mailbox.note(server: $0) }
                 }
             } catch {
                 guard error.isNotInstalled, pool.settings.installs else { throw error }
@@ -315,10 +311,10 @@ public final class PostgresLockStore: LockStore {
                     of: LockSchema.script,
                     installs: batch.count > 0,
                     priority: priority,
-                    turn: batch.turn,
-                    onServer: mailbox.note(server:)
+                    turn: batch.turn
                 ) {
                     PostgresStatement("lock_run_v\(LockSchema.version(of: $0))(\(arguments))")
+                        .reportingServer { mailbox.note(server: $0) }
                 }
                 mailbox.deliver(rows.last ?? "")
                 return rows
