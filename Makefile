@@ -153,7 +153,7 @@ CHAOS_PAGE := $(if $(filter yes,$(WRITE)),Tests/Chaos/README.md)
 # The URL can contain a password, so it is not an argument, and `make` must not expand a `$` in it.
 unexport STORE
 chaos: export HOLDFAST_CHAOS_STORE := $(value STORE)
-chaos: ## Check safety under random faults, progress while one server fails, and recovery, for 40 minutes (ONLY=redis,…, WORK=progress,recovery, FAULT=pause,…, CHANGE=restored,…, SEED=, DURATION=, WRITE=yes; STORE=URL: your server, no faults)
+chaos: ## Check safety under random faults, progress while one server fails, and recovery, for 40 minutes (ONLY=redis,…, WORK=progress,recovery, FAULT=restarts or pause,…, CHANGE=restored,…, SEED=, DURATION=, WRITE=yes; STORE=URL: your server, no faults)
 	@.ci/bootstrap $(LIBRARIES) $(if $(value STORE),,$(CHAOS_SERVERS))
 	@.ci/say "$(BUILD)" "compiling the workers" "4 minutes"
 	@HOLDFAST_TESTS=fault $(COMPILE) .ci/quietly $(SWIFT) build $(TESTS) --product HoldfastChaos

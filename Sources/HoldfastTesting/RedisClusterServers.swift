@@ -22,7 +22,12 @@ public final class RedisClusterServers: Sendable {
     ///
     /// - Parameter nodeTimeout: The time without a reply after which a node is regarded as failed, in whole seconds.
     /// - Throws: ``LockError`` when a program is missing or the cluster does not start.
-    public init(nodeTimeout: Duration = .seconds(1)) async throws {
+    public convenience init(nodeTimeout: Duration = .seconds(1)) async throws {
+        try await self.init(nodeTimeout: nodeTimeout, arguments: [])
+    }
+
+    /// Starts the servers with additional arguments for `redis-server`.
+    package init(nodeTimeout: Duration = .seconds(1), arguments: [String]) async throws {
         self.nodeTimeout = nodeTimeout
         self.busPorts = try (0..<6).map { _ in try ReservedPort() }
         var servers: [RedisServer] = []
@@ -33,7 +38,7 @@ public final class RedisClusterServers: Sendable {
                         "--cluster-port", "\(bus.number)", "--cluster-enabled", "yes",
                         "--cluster-node-timeout", "\(nodeTimeout.components.seconds * 1000)",
                         "--repl-diskless-sync-delay", "0",
-                    ]
+                    ] + arguments
                 )
             )
         }

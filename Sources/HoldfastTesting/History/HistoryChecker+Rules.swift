@@ -22,7 +22,8 @@ extension HistoryChecker {
         for belief in beliefs {
             active.removeAll { $0.until <= belief.from }
             if !belief.mode.isCompatible(with: active.map(\.mode)),
-                let other = active.first(where: { !belief.mode.isCompatible(with: [$0.mode]) }) ?? active.first
+                let other = active.filter({ !belief.mode.isCompatible(with: [$0.mode]) })
+                    .max(by: { $0.until < $1.until }) ?? active.min(by: { $0.until < $1.until })
             {
                 let overlap = belief.from.duration(to: min(other.until, belief.until))
                 violations.append(
@@ -30,7 +31,8 @@ extension HistoryChecker {
                         rule: .exclusion,
                         message: "two holders for \(overlap)",
                         first: other.event,
-                        second: belief.event
+                        second: belief.event,
+                        overlap: overlap
                     )
                 )
             }

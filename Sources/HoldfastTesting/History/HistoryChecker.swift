@@ -42,6 +42,8 @@ public struct HistoryChecker: Sendable {
         public let first: HistoryEvent?
         /// The event that contradicts the earlier one, or that happened too late.
         public let second: HistoryEvent?
+        /// How long there were two holders, if that is the violation.
+        var overlap: Duration?
 
         /// The guarantee, the description and both events, on separate lines.
         public var description: String {

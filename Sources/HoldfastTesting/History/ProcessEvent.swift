@@ -10,6 +10,8 @@ package struct ProcessEvent: Sendable, Hashable, Codable {
     package enum Kind: Sendable, Hashable, Codable {
         /// A step of an attempt to acquire and hold a lock; the number is unique within the process.
         case lock(Resource, attempt: Int, HistoryEvent.Kind)
+        /// The call of an attempt has thrown `lost`, or the work's own error although the lock was lost.
+        case threwLost(attempt: Int)
         /// The fenced counter has accepted this value, which is one more than its writer had read.
         case counted(Int)
         /// A transaction whose check of this exclusive grant has passed is still open.

@@ -4,8 +4,8 @@ package import HoldfastCore
 
 /// Finds violations in the history of real processes, which can be killed, on a store that can lose data.
 ///
-/// ``HistoryChecker`` judges the locks. Two holders are allowed only around a time at which the store was allowed to
-/// lose grants; tokens must increase even then. The further rules are:
+/// ``HistoryChecker`` judges the locks. Two holders are allowed only if the store has lost grants at that time, and
+/// one of the two callers got `lost` or was killed; tokens must increase even then. The further rules are:
 ///
 /// - FENCE: No transaction keeps a grant once a later one was returned, unless the store was allowed to lose that.
 /// - COUNT: No update of the fenced counter is lost.
@@ -46,25 +46,28 @@ package struct ProcessHistoryChecker: Sendable {
     /// - Returns: The violations; empty when there are none.
     package func check(_ events: [ProcessEvent], leftovers: [ResourceStatus] = []) -> [Violation] {
         let losses = events.filter { if case .lostData(_, true) = $0.kind { true } else { false } }
-        let ofLocks = self.locks.check(Self.lockHistory(of: events), leftovers: leftovers).filter { violation in
-            guard violation.rule == .exclusion || violation.second?.kind == .releasing && violation.isAboutTwoAttempts,
-                let first = violation.first, let second = violation.second
-            else { return true }
-            return !losses.contains { $0.losesData(from: first.time, to: second.time) }
-        }
-        return ofLocks.map {
-            Violation(
-                rule: $0.rule.rawValue,
-                message: $0.message,
-                events: [$0.first, $0.second].compactMap { $0?.index }
-            )
-        } + Self.fences(in: events, despite: losses) + Self.counts(in: events) + Self.jobs(in: events)
+        let history = Self.lockHistory(of: events)
+        let unexplained = self.locks.check(history.events, leftovers: leftovers).filter { !$0.isExplained(by: losses) }
+        let successes = history.events.filter { !history.failed.contains($0.attempt) }
+        let unreported = self.locks.check(successes).filter { $0.isExplained(by: losses) }
+        return unexplained.map { Violation($0) }
+            + unreported.map { Violation($0, adding: ", and no caller got `lost`") }
+            + Self.fences(in: events, despite: losses) + Self.counts(in: events) + Self.jobs(in: events)
             + Self.failures(in: events)
     }
 
-    /// Returns the events for ``HistoryChecker``; the attempts of a process end when it is killed.
-    private static func lockHistory(of events: [ProcessEvent]) -> [HistoryEvent] {
+    /// Returns the longest time for which a lock had two holders, whether that was allowed or not.
+    package func longestOverlap(in events: [ProcessEvent]) -> Duration? {
+        self.locks.check(Self.lockHistory(of: events).events).compactMap(\.overlap).max()
+    }
+
+    /// Returns the events for ``HistoryChecker``, and the attempts whose callers got `lost` or were killed in the call.
+    ///
+    /// The attempts of a process end when it is killed.
+    private static func lockHistory(of events: [ProcessEvent]) -> (events: [HistoryEvent], failed: Set<Int>) {
         var history: [HistoryEvent] = []
+        var failed: Set<Int> = []
+        var returned: Set<Int> = []
         var attempts: [String: [Int: (id: Int, resource: Resource, end: HistoryEvent.Kind?)]] = [:]
         for (index, event) in events.enumerated() {
             func add(_ kind: HistoryEvent.Kind, id: Int = 0, resource: Resource? = nil) {
@@ -79,10 +82,14 @@ package struct ProcessHistoryChecker: Sendable {
                 if case .granted = kind { attempt.end = .lost(.stopped) }
                 if kind == .notGranted || kind == .releasing { attempt.end = nil }
                 attempts[event.process, default: [:]][number] = attempt
+                if case .released = kind { returned.insert(attempt.id) }
                 add(kind, id: attempt.id, resource: resource)
+            case .threwLost(let number):
+                if let attempt = attempts[event.process]?[number] { failed.insert(attempt.id) }
             case .killed:
                 for attempt in attempts[event.process, default: [:]].values {
                     if let end = attempt.end { add(end, id: attempt.id, resource: attempt.resource) }
+                    if !returned.contains(attempt.id) { failed.insert(attempt.id) }
                 }
             case .paused: add(.paused)
             case .resumed: add(.resumed)
@@ -90,7 +97,7 @@ package struct ProcessHistoryChecker: Sendable {
             default: break
             }
         }
-        return history
+        return (history, failed)
     }
 
     private static func fences(in events: [ProcessEvent], despite losses: [ProcessEvent]) -> [Violation] {
@@ -183,5 +190,21 @@ extension ProcessEvent {
 }
 
 extension HistoryChecker.Violation {
-    fileprivate var isAboutTwoAttempts: Bool { self.first?.attempt != self.second?.attempt }
+    /// Whether the violation is about two holders, between whose events the store may have lost grants.
+    fileprivate func isExplained(by losses: [ProcessEvent]) -> Bool {
+        guard let first = self.first, let second = self.second,
+            self.rule == .exclusion || second.kind == .releasing && first.attempt != second.attempt
+        else { return false }
+        return losses.contains { $0.losesData(from: first.time, to: second.time) }
+    }
+}
+
+extension ProcessHistoryChecker.Violation {
+    fileprivate init(_ violation: HistoryChecker.Violation, adding remark: String = "") {
+        self.init(
+            rule: violation.rule.rawValue,
+            message: violation.message + remark,
+            events: [violation.first, violation.second].compactMap { $0?.index }
+        )
+    }
 }

@@ -64,11 +64,19 @@ final class Attempt: Sendable {
         self.record(kind, at: now)
     }
 
-    /// Records the end of the attempt, and returns whether the lock was granted.
-    func end() async -> Bool {
-        let held = self.state.withLock { $0?.held }
-        if let held { self.record(.released(await held.release())) } else { self.record(.notGranted) }
-        return held != nil
+    /// Records the end of the call with its error, and returns whether the lock was granted.
+    func end(throwing error: (any Error)?) async -> Bool {
+        guard let held = self.state.withLock({ $0?.held }) else {
+            self.record(.notGranted)
+            return false
+        }
+        let reply = await held.release()
+        // The work's own error wins over `lost`.
+        if let error, (error as? LockError)?.code == .lost || reply == .alreadyLost {
+            self.journal.record(.threwLost(attempt: self.number))
+        }
+        self.record(.released(reply))
+        return true
     }
 
     /// Records a later deadline, which promises that the lock was held without a gap since the one before.

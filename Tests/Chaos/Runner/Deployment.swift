@@ -22,8 +22,8 @@ enum StoreKind: String, Sendable, CaseIterable {
         switch self {
         case .sqlite:
             SQLiteDeployment(directory: directory, disk: SQLiteDisk.isAvailable ? try await SQLiteDisk() : nil)
-        case .redis: try await RedisDeployment()
-        case .majority: try await MajorityDeployment(restartGuard: JobWork.lease)
+        case .redis: try await RedisDeployment(persistence: .snapshots)
+        case .majority: try await MajorityDeployment(restartGuard: JobWork.lease, persistence: .snapshots)
         case .sentinel: try await SentinelDeployment()
         case .cluster: try await ClusterDeployment()
         case .postgres, .pgbouncer: try await PostgresDeployment.beforeMigration(isPooled: self == .pgbouncer)
@@ -52,7 +52,7 @@ struct ServerFault {
     enum Loss {
         /// A majority loses the record of a job when its servers restart empty in turn.
         case records
-        /// The server starts empty.
+        /// The server starts empty, or with its last snapshot.
         case everything
         /// A replica takes over, which can also bring removed cache entries back.
         case recentWrites
@@ -65,6 +65,9 @@ struct ServerFault {
 }
 
 extension ServerFault {
+    /// Whether a server starts again, or another one takes its place.
+    var isRestart: Bool { self.loss != nil || self.name.contains(/restart|crash|killed/) }
+
     /// A state that is switched on, and off again.
     static func state(_ name: String, set: @escaping (_ isOn: Bool) async throws -> Void) -> ServerFault {
         ServerFault(name: name) { duration, _ in

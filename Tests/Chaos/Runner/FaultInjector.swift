@@ -47,6 +47,13 @@ struct FaultInjector {
             && self.deployment.tier(through: self.deployment.ports) != nil
     }
 
+    private var allFaults: [Fault] {
+        [.kill(count: 1), .kill(count: 2), .pause(count: 1), .pause(count: 2), .deployment]
+            + (self.deployment.ports.isEmpty ? [] : Network.allCases.map(Fault.network))
+            + self.deployment.faults.map(Fault.servers)
+            + Array(repeating: .killInWrite, count: self.writesThrough ? 3 : 0)
+    }
+
     /// Makes a worker stop in its next write-through, and returns whether it has within a few seconds.
     private func catchInWrite(_ number: Int) async throws -> Bool {
         let file = self.cache.doomFile(of: number)
@@ -57,14 +64,11 @@ struct FaultInjector {
     }
 
     /// Causes faults until a time; each kind has its turn before one is repeated.
-    mutating func run(until end: ContinuousClock.Instant) async throws {
-        let all: [Fault] =
-            [.kill(count: 1), .kill(count: 2), .pause(count: 1), .pause(count: 2), .deployment]
-            + (self.deployment.ports.isEmpty ? [] : Network.allCases.map(Fault.network))
-            + self.deployment.faults.map(Fault.servers)
-            + Array(repeating: .killInWrite, count: self.writesThrough ? 3 : 0)
+    mutating func run(until end: ContinuousClock.Instant, onlyRestarts: Bool) async throws {
+        let all = onlyRestarts ? self.deployment.faults.filter(\.isRestart).map(Fault.servers) : self.allFaults
+        guard !all.isEmpty else { return }
         let commits = self.deployment is PostgresDeployment && self.workers.slots[0].order.workloads.contains(.commit)
-        let killsAtCommits = commits ? CommitWork.kinds.map(Fault.killAtCommit) : []
+        let killsAtCommits = commits && !onlyRestarts ? CommitWork.kinds.map(Fault.killAtCommit) : []
         var next: [Fault] = []
         var (masters, settled) = (try await self.deployment.settle(), ContinuousClock.now)
         var migration = self.deployment.migration

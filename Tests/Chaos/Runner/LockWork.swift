@@ -5,6 +5,8 @@ import HoldfastTesting
 
 /// The operations of a worker on one lock; each returns whether the lock was granted.
 struct LockWork: Sendable {
+    static let defaultLease = Duration.seconds(30)
+
     let worker: Worker
     let locks: LockService
     let resource: Resource
@@ -45,6 +47,17 @@ struct LockWork: Sendable {
         return await self.withLock(mode, fairness: store.barges && self.worker.random(2) == 0 ? .barging : .fair) {
             attempt,
             _ in try await attempt.keep(for: self.longHold)
+        }
+    }
+
+    /// Holds the lock with the default lease, and ends before the first renewal would find a loss.
+    func withDefaultLease() async -> Bool {
+        // The lock of a killed worker stays for longer than a request may take.
+        let options = LockOptions(waitLimit: .seconds(5), lease: Self.defaultLease)
+        return await self.attempting(.exclusive) { attempt in
+            try await self.locks.withLock(self.resource, options: options) { lease in
+                try await attempt.holding(lease) { try await attempt.keep(for: self.worker.milliseconds(0...8000)) }
+            }
         }
     }
 
@@ -144,9 +157,10 @@ struct LockWork: Sendable {
         let attempt = Attempt(self.resource, mode: mode, of: self.worker)
         do {
             try await call(attempt)
+            return await attempt.end(throwing: nil)
         } catch {
             self.worker.examine(error, of: self.resource)
+            return await attempt.end(throwing: error)
         }
-        return await attempt.end()
     }
 }

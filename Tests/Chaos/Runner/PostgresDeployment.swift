@@ -24,8 +24,7 @@ final class PostgresDeployment: Deployment {
 
     /// Starts servers with version 1 of the tables, which the workers may not migrate yet.
     static func beforeMigration(isPooled: Bool) async throws -> PostgresDeployment {
-        // The store must not rely on this default.
-        let deployment = try await PostgresDeployment(isPooled: isPooled, settings: ["synchronous_commit=off"])
+        let deployment = try await PostgresDeployment(isPooled: isPooled, settings: [])
         try await deployment.primary.installVersion1(withJobs: true)
         try await deployment.primary.execute("REVOKE CREATE ON SCHEMA holdfast FROM app")
         try await deployment.primary.execute(CommitWork.tables, as: PostgresServer.role)

@@ -3,10 +3,29 @@
 import HoldfastCore
 import HoldfastTesting
 
-extension RedisServer: Server {
-    /// The arguments with which a server keeps every write when it is killed.
-    fileprivate static let durable = ["--appendonly", "yes", "--appendfsync", "no"]
+/// How a Redis keeps its data.
+enum RedisPersistence {
+    /// The default of Redis, which saves at a shutdown, and otherwise after a minute at the earliest.
+    case snapshots
+    /// The server keeps every write when it is killed.
+    case appendOnlyFile
 
+    fileprivate var arguments: [String] {
+        switch self {
+        case .snapshots: ["--save", "3600 1 300 100 60 10000"]
+        case .appendOnlyFile: ["--appendonly", "yes", "--appendfsync", "no"]
+        }
+    }
+
+    /// Ends servers so that they keep their data, and starts them again after some time.
+    fileprivate func restart(_ servers: [RedisServer], after duration: Duration) async throws {
+        // The server closes the connection without a reply.
+        for server in servers where self == .snapshots { _ = try? server.execute("SHUTDOWN") }
+        try await servers.down { try await Task.sleep(for: duration) }
+    }
+}
+
+extension RedisServer: Server {
     var isMaster: Bool { (try? self.execute("ROLE"))?.hasPrefix("master") ?? false }
 
     /// Whether it is a replica that has the data of its master.
@@ -15,7 +34,9 @@ extension RedisServer: Server {
     func startAgain() async throws { try await self.start() }
 
     fileprivate func removeData() {
-        for name in ["appendonlydir", "appendonly.aof"] { TemporaryDirectory.remove("\(self.directory)/\(name)") }
+        for name in ["appendonlydir", "appendonly.aof", "dump.rdb"] {
+            TemporaryDirectory.remove("\(self.directory)/\(name)")
+        }
     }
 }
 
@@ -86,19 +107,43 @@ extension RedisServers {
         }
     }
 
-    /// A master is killed or paused until a replica has taken its place.
+    /// A master fails until a replica has taken its place, or is back before that.
     fileprivate func failovers(of master: @escaping (_ choice: Int) throws -> RedisServer?) -> [ServerFault] {
-        [true, false].map { isKilled in
-            ServerFault(name: "a master is \(isKilled ? "killed" : "paused")", loss: .recentWrites) { _, choice in
-                let replicas = self.servers.filter { !$0.isMaster }
-                let failing = try master(choice).map { [$0] } ?? []
-                func awaitPromotion() async throws {
-                    try await wait(atMost: .seconds(10)) { replicas.contains(where: \.isMaster) }
-                    try await Task.sleep(for: .seconds(1))
-                }
-                try await isKilled ? failing.down(during: awaitPromotion) : failing.paused(during: awaitPromotion)
+        func fault(
+            _ name: String,
+            cause: @escaping (_ master: RedisServer, _ replicas: [RedisServer]) async throws -> Void
+        ) -> ServerFault {
+            ServerFault(name: name, loss: .recentWrites) { _, choice in
+                guard let master = try master(choice) else { return }
+                try await cause(master, self.servers.filter { !$0.isMaster })
             }
         }
+        return [
+            fault("a master is paused") { master, replicas in
+                try await [master].paused { try await replicas.awaitPromotion() }
+            },
+            fault("a master is killed") { master, replicas in
+                try await [master].down { try await replicas.awaitPromotion() }
+            },
+            fault("a master is killed, and a replica that is behind takes over") { master, replicas in
+                try await replicas.paused {
+                    try master.execute("CLIENT", "KILL", "TYPE", "replica")
+                    try await Task.sleep(for: .seconds(1))
+                    master.kill()
+                }
+                try await replicas.awaitPromotion()
+                try await master.startAgain()
+            },
+            fault("a master crashes, and is back at once") { master, _ in try await master.restart() },
+        ]
+    }
+}
+
+extension [RedisServer] {
+    /// Waits until one of the replicas has been a master for a second.
+    fileprivate func awaitPromotion() async throws {
+        try await wait(atMost: .seconds(10)) { self.contains(where: \.isMaster) }
+        try await Task.sleep(for: .seconds(1))
     }
 }
 
@@ -106,8 +151,12 @@ extension RedisServers {
 struct RedisDeployment: RedisServers {
     let title = "Redis"
     let servers: [RedisServer]
+    private let persistence: RedisPersistence
 
-    init() async throws { self.servers = [try await RedisServer(arguments: RedisServer.durable)] }
+    init(persistence: RedisPersistence = .appendOnlyFile) async throws {
+        self.persistence = persistence
+        self.servers = [try await RedisServer(arguments: persistence.arguments)]
+    }
 
     var ports: [UInt16] { self.servers.map(\.port) }
 
@@ -118,6 +167,9 @@ struct RedisDeployment: RedisServers {
                 try await self.servers.paused { try await Task.sleep(for: duration) }
             },
             ServerFault(name: "the server restarts with its data") { duration, _ in
+                try await self.persistence.restart(self.servers, after: duration / 2)
+            },
+            ServerFault(name: "the server crashes", loss: .everything) { duration, _ in
                 try await self.servers.down { try await Task.sleep(for: duration / 2) }
             },
             ServerFault(name: "the server restarts empty", loss: .everything) { _, _ in
@@ -136,22 +188,24 @@ struct MajorityDeployment: RedisServers {
     private let restartGuard: Duration
     /// The server of the second URL, which gets no faults.
     private let caches: RedisServer
+    private let persistence: RedisPersistence
 
     let title = "Redis majority of 3"
     let servers: [RedisServer]
 
-    init(restartGuard: Duration) async throws {
+    init(restartGuard: Duration, persistence: RedisPersistence = .appendOnlyFile) async throws {
+        self.persistence = persistence
         self.restartGuard = restartGuard
         self.caches = try await RedisServer()
         var servers: [RedisServer] = []
-        for _ in 0..<3 { servers.append(try await RedisServer(arguments: RedisServer.durable)) }
+        for _ in 0..<3 { servers.append(try await RedisServer(arguments: persistence.arguments)) }
         self.servers = servers
     }
 
     var ports: [UInt16] { self.servers.map(\.port) }
 
     var faults: [ServerFault] {
-        self.pauses + [self.fullMemory, self.readOnly, self.restart, self.rollingRestart, self.replacement]
+        self.pauses + [self.fullMemory, self.readOnly, self.restart, self.rollingRestart, self.crash, self.replacement]
     }
 
     var pauses: [ServerFault] {
@@ -164,6 +218,12 @@ struct MajorityDeployment: RedisServers {
 
     var restart: ServerFault {
         ServerFault(name: "a server restarts with its data") { duration, choice in
+            try await self.persistence.restart(self.servers.pick(1, by: choice), after: duration)
+        }
+    }
+
+    private var crash: ServerFault {
+        ServerFault(name: "a server crashes", loss: .records) { duration, choice in
             try await self.servers.pick(1, by: choice).down { try await Task.sleep(for: duration) }
         }
     }
@@ -172,7 +232,7 @@ struct MajorityDeployment: RedisServers {
     var rollingRestart: ServerFault {
         ServerFault(name: "the servers restart in turn") { duration, choice in
             for server in self.servers.pick(3, by: choice) {
-                try await [server].down { try await Task.sleep(for: duration / 4) }
+                try await self.persistence.restart([server], after: duration / 4)
                 try await Task.sleep(for: duration / 4)
             }
         }
@@ -207,12 +267,16 @@ struct SentinelDeployment: RedisServers {
     let title = "Redis Sentinel"
     private let group: RedisSentinelServers
 
-    init() async throws { self.group = try await RedisSentinelServers(arguments: RedisServer.durable) }
+    init() async throws { self.group = try await RedisSentinelServers(arguments: RedisPersistence.snapshots.arguments) }
 
     var servers: [RedisServer] { self.group.servers }
     var faults: [ServerFault] {
-        self.failovers { _ in try self.group.master() } + [
-            self.restartReplica, self.cutConnections, self.fullMemory, self.tooFewReplicas,
+        let planned = ServerFault(name: "the Sentinels are asked for a failover", loss: .recentWrites) { _, _ in
+            let replicas = self.servers.filter { !$0.isMaster }
+            if try self.group.failOver() { try await replicas.awaitPromotion() }
+        }
+        return self.failovers { _ in try self.group.master() } + [
+            planned, self.restartReplica, self.cutConnections, self.fullMemory, self.tooFewReplicas,
         ]
     }
 
@@ -242,7 +306,9 @@ struct ClusterDeployment: RedisServers {
     let title = "Redis Cluster"
     private let cluster: RedisClusterServers
 
-    init() async throws { self.cluster = try await RedisClusterServers() }
+    init() async throws {
+        self.cluster = try await RedisClusterServers(arguments: RedisPersistence.snapshots.arguments)
+    }
 
     var servers: [RedisServer] { self.cluster.servers }
 

@@ -23,6 +23,8 @@ struct Settings: Sendable {
     private(set) var workloads = Workload.allCases
     /// `FAULT`, which leaves out all workloads but `progress`.
     private(set) var faults = MinorityFault.allCases
+    /// `FAULT=restarts`, which leaves of the random faults only restarts and failovers.
+    private(set) var onlyRestarts = false
     /// `CHANGE`, which leaves out all workloads but `recovery`.
     private(set) var changes = WorldChange.allCases
     /// `DAYS`.
@@ -58,6 +60,9 @@ struct Settings: Sendable {
                 if !value.isEmpty { self.days.removeAll { $0 != .pressure } }
             case "WORK" where goal == .chaos && value == "random": self.workloads.removeAll { !$0.hasRandomFaults }
             case "WORK" where goal == .chaos: self.workloads = try Self.choice(value, among: self.workloads, for: name)
+            case "FAULT" where goal == .chaos && value == "restarts":
+                self.onlyRestarts = true
+                self.workloads.removeAll { !$0.hasRandomFaults }
             case "FAULT" where goal == .chaos:
                 self.faults = try Self.choice(value, among: self.faults, for: name)
                 if !value.isEmpty { self.workloads.removeAll { $0 != .progress } }
@@ -116,7 +121,8 @@ struct Settings: Sendable {
         let words: [String?] = [
             "make \(self.goal)", store == .own ? "STORE=URL" : Self.argument("ONLY", choosing: stores),
             "SEED=\(self.seed)", "DURATION=\(self.duration)", Self.argument("WORK", choosing: self.workloads),
-            Self.argument("FAULT", choosing: self.faults), Self.argument("CHANGE", choosing: self.changes),
+            self.onlyRestarts ? "FAULT=restarts" : Self.argument("FAULT", choosing: self.faults),
+            Self.argument("CHANGE", choosing: self.changes),
             self.previous.map { "FROM=\($0)" } ?? Self.argument("PRESSURE", choosing: self.pressures)
                 ?? Self.argument("DAYS", choosing: days.map { [$0] } ?? self.days),
         ]

@@ -11,7 +11,8 @@ final class StoreRun {
     /// Its row in the table.
     struct Row: Sendable {
         static let titles = [
-            "store", "operations", "grants", "jobs", "cache calls", "faults", "locks lost", "violations",
+            "store", "operations", "grants", "jobs", "cache calls", "faults", "locks lost", "longest overlap",
+            "violations",
         ]
 
         let store: String
@@ -20,14 +21,14 @@ final class StoreRun {
         var cacheCalls = 0
         var losses = 0
         var faults = 0
+        var longestOverlap: Duration?
         var violations = 0
 
         var cells: [String] {
             let operations = self.grants + self.jobs + self.cacheCalls
-            let numbers = [
-                operations, self.grants, self.jobs, self.cacheCalls, self.faults, self.losses, self.violations,
-            ]
-            return [self.store] + numbers.map(\.withCommas)
+            let numbers = [operations, self.grants, self.jobs, self.cacheCalls, self.faults, self.losses]
+            let overlap = self.longestOverlap.map { String(format: "%.3f s", $0 / .seconds(1)) } ?? "none"
+            return [self.store] + numbers.map(\.withCommas) + [overlap, self.violations.withCommas]
         }
     }
 
@@ -78,12 +79,12 @@ final class StoreRun {
             seed: generator.next()
         )
         let began = Date.now + Self.recovery.inSeconds
-        if self.kind != .own { try await faults.run(until: lastFault) }
+        if self.kind != .own { try await faults.run(until: lastFault, onlyRestarts: self.settings.onlyRestarts) }
         try await self.workWithoutFaults(order, after: began, until: max(lastFault, .now) + Self.quiet)
         try await workers.stop()
 
         // The leases and sessions of killed workers may not have ended yet.
-        try await wait(atMost: .seconds(10)) { try await self.heldLocks(of: order, on: deployment).isEmpty }
+        try await wait(atMost: LockWork.defaultLease) { try await self.heldLocks(of: order, on: deployment).isEmpty }
         let held = try await self.heldLocks(of: order, on: deployment)
         try await wait(atMost: .seconds(10)) { try await deployment.leftovers(of: order).isEmpty }
         let kept = try await deployment.leftovers(of: order)
@@ -95,8 +96,9 @@ final class StoreRun {
         var checker = HistoryChecker(announcementSlack: .seconds(1), liveBound: Order.liveBound)
         checker.readersShareTokens =
             try StoreKind.connect(to: deployment.url(through: deployment.ports)) is RedisQuorumLockStore
+        let judge = ProcessHistoryChecker(locks: checker)
         let violations =
-            ProcessHistoryChecker(locks: checker).check(events, leftovers: held)
+            judge.check(events, leftovers: held)
             + Self.violations(in: cacheEvents, failovers: faults.failovers, plan: order.shared.plan)
             + kept.map { Violation(rule: "CLEAN", message: $0) }
         if !violations.isEmpty {
@@ -105,10 +107,11 @@ final class StoreRun {
 
         var row = Row(store: deployment.title, cacheCalls: cacheEvents.operations)
         (row.faults, row.violations) = (faults.count, violations.count)
+        row.longestOverlap = judge.longestOverlap(in: events)
         for event in events {
             switch event.kind {
             case .lock(_, _, .granted): row.grants += 1
-            case .lock(_, _, .lost): row.losses += 1
+            case .threwLost: row.losses += 1
             case .finished, .skipped: row.jobs += 1
             default: break
             }

@@ -16,6 +16,8 @@ enum Workload: String, Sendable, Codable, CaseIterable {
     case readWrite = "read-write"
     /// Holds that last longer than a lease, in all modes.
     case long
+    /// Holds of several seconds with the default lease, whose renewals are too rare to find a loss.
+    case defaultLease = "default-lease"
     /// Many tasks under one lock, which all want another one.
     case fanOut = "fan-out"
     /// Long holds after an upgrade, with conversions of a re-entry, beside readers.
@@ -38,7 +40,7 @@ enum Workload: String, Sendable, Codable, CaseIterable {
     /// The tasks in each worker; several also wait for each other within the process.
     var tasks: Int {
         switch self {
-        case .names: 3
+        case .names, .defaultLease: 3
         case .mutex, .readWrite: 2
         default: 1
         }
@@ -50,6 +52,8 @@ enum Workload: String, Sendable, Codable, CaseIterable {
         case .semaphore: store.modes.contains(.permit)
         case .readWrite: store.modes.contains(.shared)
         case .conversion: store.converts && store.modes.contains(.update)
+        // The restart guard of a run is shorter than that lease.
+        case .defaultLease: store.sessionLease == nil && store.name != StoreCapabilities.quorumName
         case .once: store.sessionLease == nil
         case .fence, .commit: store.name == "postgres"
         default: true
@@ -176,6 +180,13 @@ final class Worker: Sendable {
         case .readWrite: await self.repeating { await work.readWrite() }
         case .semaphore: await self.repeating { await work.semaphore() }
         case .long: await self.repeating { await work.long() }
+        case .defaultLease:
+            await self.repeating {
+                // The names change, because killed workers leave theirs locked.
+                let period = Int(self.order.shared.now / .seconds(10))
+                let one = Resource(escaping: "\(name.name)/\(period)/\(self.random(8))")
+                return await LockWork(worker: self, locks: locks, resource: one).withDefaultLease()
+            }
         case .fanOut: await self.repeating { await work.fanOut() }
         case .conversion: await self.repeating { await work.conversion() }
         case .names:

@@ -12,10 +12,12 @@ import Testing
 
     private func at(_ second: Double) -> ContinuousClock.Instant { self.start + .seconds(second) }
 
+    private func events(_ steps: [Step]) -> [ProcessEvent] {
+        steps.enumerated().map { ProcessEvent($1.kind, process: $1.process, time: self.at(Double($0))) }
+    }
+
     private func rules(_ parts: [Step]...) -> [String] {
-        let events = parts.joined().enumerated().map {
-            ProcessEvent($1.kind, process: $1.process, time: self.at(Double($0)))
-        }
+        let events = self.events(Array(parts.joined()))
         return ProcessHistoryChecker(locks: HistoryChecker(announcementSlack: .seconds(1))).check(events).map(\.rule)
     }
 
@@ -36,6 +38,8 @@ import Testing
     private func loss(since second: Double, grants: Bool = true) -> [Step] {
         self.steps("driver", .lostData(since: self.at(second), includingGrants: grants))
     }
+
+    private func threwLost(_ process: String) -> [Step] { self.steps(process, .threwLost(attempt: 1)) }
 
     /// Takes the seconds 0 to 2.
     private var completion: [Step] {
@@ -61,15 +65,37 @@ import Testing
         #expect(self.rules(first, self.grant("b", 2), self.loss(since: 5), kept) == [])
     }
 
+    @Test("Two holders are allowed only if one of the callers got `lost` or was killed in its call")
+    func reportedLosses() {
+        let both = self.grant("a", 1) + self.loss(since: 2) + self.grant("b", 2)
+        let release = self.lock("a", .releasing, .released(.alreadyLost))
+        #expect(self.rules(both, release) == ["EXCL"])
+        #expect(self.rules(both, self.lock("a", .releasing, .released(.released))) == ["EXCL", "HONEST"])
+        #expect(self.rules(both, release, self.threwLost("a")) == [])
+        #expect(self.rules(both, release, self.threwLost("b")) == [])
+        #expect(self.rules(both, release, self.threwLost("c")) == ["EXCL"])
+        #expect(self.rules(both, self.steps("a", .killed)) == [])
+        #expect(self.rules(both, release, self.steps("a", .killed)) == ["EXCL"])
+        #expect(self.rules(both, self.grant("c", 3), self.loss(since: 5), self.threwLost("a")) == ["EXCL"])
+    }
+
     @Test("Two holders are allowed only around a loss of grants, and tokens increase even then")
     func lostGrants() {
-        let release = self.lock("a", .releasing, .released(.released))
-        #expect(self.rules(self.grant("a", 1), self.grant("b", 2), release) == ["EXCL", "HONEST"])
-        #expect(self.rules(self.grant("a", 1), self.grant("b", 2), release, self.loss(since: 2)) == [])
-        #expect(self.rules(self.grant("a", 1), self.loss(since: 2, grants: false), self.grant("b", 2)) == ["EXCL"])
-        #expect(self.rules(self.loss(since: 0), self.grant("a", 1), self.grant("b", 2)) == ["EXCL"])
-        #expect(self.rules(self.grant("a", 1), self.grant("b", 2), self.loss(since: 4)) == ["EXCL"])
-        #expect(self.rules(self.grant("a", 2), self.loss(since: 2), self.grant("b", 1)) == ["FENCE"])
+        let (first, second, told) = (self.grant("a", 1), self.grant("b", 2), self.threwLost("a"))
+        #expect(self.rules(first, second, told) == ["EXCL"])
+        #expect(self.rules(first, second, self.loss(since: 2), told) == [])
+        #expect(self.rules(first, self.loss(since: 2, grants: false), second, told) == ["EXCL"])
+        #expect(self.rules(self.loss(since: 0), first, second, told) == ["EXCL"])
+        #expect(self.rules(first, second, self.loss(since: 4), told) == ["EXCL"])
+        #expect(self.rules(self.grant("a", 2), self.loss(since: 2), self.grant("b", 1), told) == ["FENCE"])
+    }
+
+    @Test("The longest overlap includes those that are allowed")
+    func longestOverlap() {
+        let checker = ProcessHistoryChecker(locks: HistoryChecker())
+        let steps = self.grant("a", 1) + self.grant("b", 2) + self.loss(since: 2) + self.lock("a", .releasing)
+        #expect(checker.longestOverlap(in: self.events(steps + self.threwLost("a"))) == .seconds(2))
+        #expect(checker.longestOverlap(in: self.events(self.grant("a", 1))) == nil)
     }
 
     @Test("A pause excuses a late notification if it begins within the slack; a loss of data does not")
