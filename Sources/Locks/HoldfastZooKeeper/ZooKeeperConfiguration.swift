@@ -67,7 +67,13 @@ public struct ZooKeeperConfiguration: Sendable, Hashable {
     /// device or a private network, or through a TLS proxy such as stunnel.
     public var password: String?
     /// The users that can read and change the nodes; ``Access/creator`` requires a user.
-    public var access: Access
+    ///
+    /// Until you set it, it is ``Access/creator`` with a ``user``, and otherwise ``Access/open``.
+    public var access: Access {
+        get { self.chosenAccess ?? (self.user == nil ? .open : .creator) }
+        set { self.chosenAccess = newValue }
+    }
+    private var chosenAccess: Access?
     /// The time after which the servers end the session of a silent client and delete its locks.
     ///
     /// Servers that grant less than a timeout that was set are refused. With the default, the store accepts any session
@@ -122,7 +128,6 @@ public struct ZooKeeperConfiguration: Sendable, Hashable {
         self.root = ""
         self.user = nil
         self.password = nil
-        self.access = .open
         self.sessionTimeout = Self.defaultSessionTimeout
         self.tick = nil
         self.timeout = Self.defaultTimeout

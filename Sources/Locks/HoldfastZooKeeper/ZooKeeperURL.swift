@@ -73,7 +73,6 @@ extension ZooKeeperConfiguration {
         guard let login = url.parts.login, login != ":" else { return }
         (self.user, self.password) = try url.login()
         guard self.password != nil else { throw Self.invalid("it has a user without a password; write user:password@") }
-        self.access = .creator
     }
 
     /// Returns `host:port` as it is written, without decoding, because the `%` of an IPv6 zone is not escaped.

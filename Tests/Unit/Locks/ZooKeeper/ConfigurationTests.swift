@@ -27,6 +27,22 @@ struct ConfigurationTests {
         #expect(!dumped.contains("p@ss"))
     }
 
+    @Test("A user protects the nodes, unless they are opened explicitly")
+    func access() throws {
+        var configuration = ZooKeeperConfiguration()
+        var opened = configuration
+        #expect(configuration.access == .open && !configuration.sessionSettings.usesCreatorACL)
+        configuration.user = "anna"
+        #expect(configuration.access == .creator && configuration.sessionSettings.usesCreatorACL)
+        configuration.user = nil
+        try configuration.check()
+
+        opened.access = .open
+        opened.user = "anna"
+        #expect(opened.access == .open && !opened.sessionSettings.usesCreatorACL)
+        #expect(try ZooKeeperConfiguration(url: "zookeeper://anna:p@h?access=open").access == .open)
+    }
+
     @Test("Have sensible defaults", arguments: ["zookeeper://h", "zk://h/", "ZooKeeper://h:2181"])
     func defaults(_ url: String) throws {
         let configuration = try ZooKeeperConfiguration(url: url)
