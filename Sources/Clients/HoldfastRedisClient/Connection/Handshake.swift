@@ -116,11 +116,7 @@ package struct Handshake: Sendable {
             try Self.check(policy: policy)
         case .policy:
             guard let parts = reply.elements, parts.count == 2, let policy = parts[1].text else {
-                self.warnings.append(
-                    "it does not say whether it evicts keys, and locks with them, when its memory is full; let the user run "
-                        + "INFO, or make sure that maxmemory-policy is noeviction and add eviction=allow to the URL"
-                )
-                return
+                throw Self.hiddenPolicy
             }
             try Self.check(policy: policy)
         case .replication: try self.checkReplicas(reply.text ?? "")
@@ -135,6 +131,14 @@ package struct Handshake: Sendable {
             "the Redis server that should be the master is a \(role == "slave" ? "replica" : "Sentinel")"
         )
     }
+
+    private static let hiddenPolicy = LockError(
+        .storeRefused,
+        """
+        the Redis server does not say whether it evicts keys, and locks with them; let the user run INFO (+info), or \
+        make sure that maxmemory-policy is noeviction and add ?eviction=allow to the URL
+        """
+    )
 
     private static func check(policy: String) throws(LockError) {
         guard policy != "noeviction" else { return }

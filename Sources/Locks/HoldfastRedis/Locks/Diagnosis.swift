@@ -80,14 +80,15 @@ package enum Diagnosis {
     }
 
     private static func memory(_ info: String, allowsEviction: Bool) -> Finding {
-        let policy = Handshake.field("maxmemory_policy", of: info) ?? "unknown"
+        // Unless the URL accepts eviction, the connection has read a policy that `INFO` lacks with `CONFIG GET`.
+        let policy = Handshake.field("maxmemory_policy", of: info) ?? (allowsEviction ? "unknown" : "noeviction")
         let limit = Handshake.field("maxmemory_human", of: info) ?? "unknown"
         let isSafe = policy == "noeviction"
         return Finding(
             name: "eviction",
             value: "\(policy), maxmemory \(limit)",
             // New connections refuse such a server.
-            severity: isSafe ? .ok : allowsEviction || policy == "unknown" ? .warning : .problem,
+            severity: isSafe ? .ok : allowsEviction ? .warning : .problem,
             advice: isSafe
                 ? nil
                 : "the server may drop locks when memory is short; set maxmemory-policy noeviction (with a hoster in the "

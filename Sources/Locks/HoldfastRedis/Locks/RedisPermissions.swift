@@ -8,7 +8,7 @@
 /// |---|---|
 /// | `subscribe` | Waiters poll every 100 ms. |
 /// | `CLIENT ID`, `TRACKING`, `CACHING` | Waiters for a lock of another library poll every 100 ms. |
-/// | `info` | The eviction policy is unknown. With Redlock, the restart guard begins when the program connects. |
+/// | `info` | Locks need `eviction=allow`. With Redlock, the restart guard begins when the program connects. |
 /// | `role` | A replica is noticed only when it refuses a write. |
 /// | `wait` | `replicas=` cannot be used. |
 /// | `scan` | `holdfast ls` fails. |
@@ -19,7 +19,8 @@ public enum RedisPermissions {
     /// The commands: scripts and the commands in them, messages, and the setup of a connection.
     ///
     /// Some are optional. Without `role`, a replica is only detected when it refuses a write. Without `info`, the
-    /// eviction policy and the time since a restart are unknown. Without `subscribe`, waiting requests poll. Without
+    /// time since a restart is unknown, and locks need ``RedisConfiguration/allowsEviction``.
+    /// Without `subscribe`, waiting requests poll. Without
     /// `client|id`, `client|tracking` and `client|caching`, requests that wait for holders of other libraries poll.
     /// `wait` is for ``RedisConfiguration/replicas``.
     static let commands = [

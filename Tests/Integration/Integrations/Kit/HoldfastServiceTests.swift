@@ -78,6 +78,20 @@ struct HoldfastServiceTests {
         }
     }
 
+    @Test("A Redis that hides its eviction policy gets no locks of the user, and keeps caches")
+    func refusesLocksWithUnknownPolicy() async throws {
+        let server = try await RedisServer()
+        try server.execute("ACL", "SETUSER", "default", "-info", "-config")
+        try await withHoldfast(url: server.url + "?timeout=60s") { holdfast in
+            let error = await #expect(throws: LockError.self) { try await holdfast.locks.withLock("x") { _ in } }
+            #expect(error?.code == .storeRefused && error?.message.contains("eviction=allow") == true)
+            #expect(try await self.prices(of: holdfast).value(for: "anvil") { 3 } == 3)
+        }
+        try await withHoldfast(url: server.url + "?timeout=60s") { holdfast in
+            #expect(try await self.prices(of: holdfast).value(for: "anvil") { 4 } == 3)
+        }
+    }
+
     @Test("memory: has locks and shared caches, for each service apart")
     func memory() async throws {
         for price in [1, 2] {

@@ -51,11 +51,10 @@ struct HandshakeTests {
             try evicting.receive([.array([Self.text("maxmemory-policy"), Self.text("volatile-lru")])])
         }
         #expect(error?.code == .storeRefused && error?.message.contains("volatile-lru") == true)
-        // Who cannot know says so.
         for answer in [RedisReply.error("ERR unknown command 'CONFIG'"), .array([])] {
             var silent = handshake
-            #expect(try silent.receive([answer]))
-            #expect(silent.warnings.count == 1 && silent.warnings[0].contains("eviction=allow"))
+            let refusal = #expect(throws: LockError.self) { try silent.receive([answer]) }
+            #expect(refusal?.code == .storeRefused && refusal?.message.contains("?eviction=allow") == true)
         }
     }
 
