@@ -48,11 +48,12 @@ protocol RedisServers: Deployment {
 extension RedisServers {
     var logs: [String] { self.servers.map { "\($0.directory)/redis.log" } }
 
-    /// Finds keys that stay for more than ten minutes, besides cache entries, the highest token, and records of schedules.
+    /// Finds keys that stay for more than ten minutes, besides cache entries, marks of the server, and records of schedules.
     func leftovers(of order: Order) throws -> [String] {
         try self.servers.filter(\.isMaster).flatMap { server in
             try server.execute("KEYS", "*").split(separator: "\n").map(String.init).compactMap { key -> String? in
-                guard !key.hasPrefix("hfc:"), key.wholeMatch(of: /hf:o:\{\d*\}:token|hf:\{.*\}:j/) == nil else {
+                guard !key.hasPrefix("hfc:"), key.wholeMatch(of: /hf:o:\{\d*\}:(?:token|emptied)|hf:\{.*\}:j/) == nil
+                else {
                     return nil
                 }
                 let seconds = Int(try server.execute("TTL", key)) ?? -1
@@ -205,7 +206,9 @@ struct MajorityDeployment: RedisServers {
     var ports: [UInt16] { self.servers.map(\.port) }
 
     var faults: [ServerFault] {
-        self.pauses + [self.fullMemory, self.readOnly, self.restart, self.rollingRestart, self.crash, self.replacement]
+        self.pauses + [
+            self.fullMemory, self.readOnly, self.restart, self.rollingRestart, self.crash, self.flush, self.replacement,
+        ]
     }
 
     var pauses: [ServerFault] {
@@ -225,6 +228,13 @@ struct MajorityDeployment: RedisServers {
     private var crash: ServerFault {
         ServerFault(name: "a server crashes", loss: .records) { duration, choice in
             try await self.servers.pick(1, by: choice).down { try await Task.sleep(for: duration) }
+        }
+    }
+
+    private var flush: ServerFault {
+        ServerFault(name: "a server is emptied", loss: .records) { _, choice in
+            try self.servers.pick(1, by: choice)[0].execute("FLUSHALL")
+            try await Task.sleep(for: self.restartGuard)
         }
     }
 

@@ -50,6 +50,14 @@ package struct ServerUptime: Sendable, Hashable {
     /// Creates the state of a server that has not been seen yet.
     package init() {}
 
+    /// Returns the uptime of a server that has lost its data at some time, as it would by a restart.
+    package func startingAgain(at time: Instant?) -> ServerUptime {
+        guard let time else { return self }
+        var uptime = self
+        uptime.startedBy = self.startedBy.map { max($0, time) }
+        return uptime
+    }
+
     /// Records the report of a server on a new connection.
     package mutating func observe(_ report: Report, at now: Instant) {
         let claim = now - report.uptime

@@ -64,7 +64,7 @@ package struct LockCommands: Sendable {
         }
     }
 
-    private func request<Reply>(
+    func request<Reply>(
         _ request: LockRequest,
         as attempt: Attempt,
         script: RedisScript,

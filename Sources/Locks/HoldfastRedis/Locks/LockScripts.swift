@@ -35,6 +35,16 @@ package enum LockScripts {
     /// For a server of a majority, like ``lift``.
     package static let yield = single(PackageResources.yield_lua, arguments: 5)
     package static let lift = single(PackageResources.lift_lua, arguments: 2)
+    /// ``acquireOnNode`` for a server of a majority, whose grants say if it was emptied.
+    static let vote = batched(
+        PackageResources.emptied_lua + PackageResources.vote_lua + PackageResources.acquire_lua,
+        arguments: 7
+    )
+    static let emptied = RedisScript(
+        text(PackageResources.emptied_lua) + "return read_time_since_emptied()",
+        keys: 0,
+        arguments: 0
+    )
     static let job = RedisScript(text(PackageResources.job_lua), keys: 2, arguments: 3)
     static let done = RedisScript(text(PackageResources.done_lua), keys: 1, arguments: 1)
 

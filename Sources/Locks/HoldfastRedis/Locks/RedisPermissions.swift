@@ -12,7 +12,7 @@
 /// | `role` | A replica is noticed only when it refuses a write. |
 /// | `wait` | `replicas=` cannot be used. |
 /// | `scan` | `holdfast ls` fails. |
-/// | `~hf:o:*` | Deadlocks are not found, and each name that was used stays in memory for two days. |
+/// | `~hf:o:*` | Deadlocks and emptied Redlock servers are not found, and each name stays in memory for two days. |
 ///
 /// A user of Sentinels needs `SENTINEL MASTER NAME`, `SUBSCRIBE +switch-master` and `PING`.
 public enum RedisPermissions {

@@ -5,7 +5,7 @@ package import HoldfastCore
 /// Counts the votes of several servers on a request.
 ///
 /// The type is a pure value without side effects. A grant counts only if its server has been up for longer than any
-/// lease. A server that restarted recently may have lost a holder.
+/// lease. A server that restarted or was emptied recently may have lost a holder.
 package struct AcquireVoteCount: Sendable {
     /// The reply of one server.
     package enum Vote: Sendable {
@@ -150,8 +150,8 @@ package struct AcquireVoteCount: Sendable {
         LockError(
             .storeUnavailable,
             """
-            \(young) of \(count) Redis servers have been up for less than the longest lease and may have lost \
-            locks; wait, or set guard=off if they keep their data (append-only file with fsync always)
+            \(young) of \(count) Redis servers have been up for less than the longest lease, or were emptied \
+            in that time, and may have lost locks; wait, or set guard=off if they keep their data (append-only file with fsync always)
             """
         )
     }

@@ -70,6 +70,9 @@ struct NodeAcquire: Sendable {
             number: self.number,
             isVote: true
         )
-        self.node.run(self.node.commands.acquire(self.request, as: attempt)) { next($0, deadline) }
+        self.node.run(self.node.commands.vote(on: self.request, as: attempt)) { outcome in
+            if let time = try? outcome.get().sinceEmptied { self.node.noteEmptied(ago: time) }
+            next(outcome.map(\.reply), deadline)
+        }
     }
 }

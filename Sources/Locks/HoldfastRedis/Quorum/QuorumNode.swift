@@ -17,6 +17,8 @@ final class QuorumNode: Sendable {
     /// The requests that wait on this server for holders of other libraries.
     let foreignLocks: ForeignLocks
     private let pendingWithdrawals: PendingWithdrawals
+    /// The latest time at which the server may have been emptied while it ran.
+    private let emptiedBy = Mutex<ContinuousClock.Instant?>(nil)
 
     /// Requests that could not be withdrawn, with the time after which this is no longer necessary.
     private final class PendingWithdrawals: Sendable {
@@ -224,11 +226,27 @@ final class QuorumNode: Sendable {
     /// The channel for messages to waiting requests; empty while there is no subscription.
     var waitingChannel: String { self.subscription.finalStatus == .listening ? self.channel : "" }
 
-    /// The known uptime of the server; `nil` while it is not connected.
-    var age: ServerUptime? { self.connection.uptime }
+    /// The known time for which the server has kept its data; `nil` while it is not connected.
+    var age: ServerUptime? { self.connection.uptime?.startingAgain(at: self.emptiedBy.withLock { $0 }) }
 
-    /// The known uptime at the last connection, also while the server cannot be reached; `nil` before the first one.
-    var lastAge: ServerUptime? { self.connection.lastUptime }
+    /// The same at the last connection, also while the server cannot be reached; `nil` before the first one.
+    var lastAge: ServerUptime? { self.connection.lastUptime?.startingAgain(at: self.emptiedBy.withLock { $0 }) }
+
+    /// Records that the server was emptied some time ago.
+    func noteEmptied(ago time: Duration) {
+        let instant = ContinuousClock.now - time
+        self.emptiedBy.withLock { $0 = max($0 ?? instant, instant) }
+    }
+
+    /// Asks whether the server was emptied, so that the restart guard begins without a request.
+    ///
+    /// A failure does no harm, because each grant says so too.
+    func checkData(done: @escaping @Sendable () -> Void) {
+        self.run(self.commands.timeSinceEmptied()) { outcome in
+            if let time = try? outcome.get() { self.noteEmptied(ago: time) }
+            done()
+        }
+    }
 
     /// Reads the server's clock, since 1970.
     func readTime(done: @escaping @Sendable (Result<Duration, LockError>) -> Void) {

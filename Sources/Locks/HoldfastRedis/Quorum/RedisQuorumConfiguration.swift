@@ -13,7 +13,8 @@ public struct RedisQuorumConfiguration: Sendable, Hashable {
     /// How long a server must have been up before its votes count, and the longest lease; `nil` for no guard.
     ///
     /// A server that restarts without its data has lost its locks. When it has been up for longer than any lease, all
-    /// the locks it lost have expired. Without the guard, one restart can allow two holders of the same lock.
+    /// the locks it lost have expired. Without the guard, one restart can allow two holders of the same lock. A server
+    /// that was emptied, as by `FLUSHALL`, waits for the same time.
     public var restartGuard: Duration?
     /// Whether calls wait for all reachable servers instead of a majority, for comparisons in tests.
     package var waitsForAll = false

@@ -11,6 +11,9 @@ extension RedisQuorumLockStore: DiagnosableStore {
     /// - Returns: The findings about the majority, then those about each server.
     public func diagnose() async -> [Finding] {
         let errors = await self.readClocks()
+        for (node, error) in zip(self.nodes, errors) where error == nil && self.configuration.restartGuard != nil {
+            await withCheckedContinuation { continuation in node.checkData { continuation.resume() } }
+        }
         var findings = [self.majority(errors), self.skew(), self.restarts(errors)]
         let stores = self.configuration.servers.compactMap { try? RedisLockStore(configuration: $0) }
         let each = await withTaskGroup(of: (Int, [Finding]).self) { group in
@@ -74,7 +77,7 @@ extension RedisQuorumLockStore: DiagnosableStore {
             severity: young.isEmpty ? .ok : answering - young.count < self.needed ? .problem : .warning,
             advice: young.isEmpty
                 ? nil
-                : "wait until they have been up for \(time.brief): \(young.map(\.address).joined(separator: ", "))"
+                : "wait until \(time.brief) after they have started or were emptied: \(young.map(\.address).joined(separator: ", "))"
         )
     }
 }

@@ -16,8 +16,8 @@ import Synchronization
 /// Guarantees and their conditions:
 ///
 /// - **One holder at a time**, as long as no more than a minority of servers loses its data, or has a clock that jumps
-///   ahead, within the time of one lease. A server that has restarted does not count until it has been up for longer
-///   than any lease (``RedisQuorumConfiguration/restartGuard``), so restarts one after the other are safe.
+///   ahead, within the time of one lease. A server that has restarted or was emptied does not count for longer
+///   than any lease (``RedisQuorumConfiguration/restartGuard``), so restarts and `FLUSHALL` are safe.
 /// - **Increasing fencing tokens**, even if the first condition fails, as long as clocks are not set back. Each server
 ///   proposes a token from its last one and its clock. The highest proposal of a majority becomes the token, and a
 ///   majority stores it before the grant takes effect. A server whose clock is ahead of the others by more than the
@@ -145,12 +145,13 @@ public final class RedisQuorumLockStore: LockStore {
         let refusals = await self.readClocks().compactMap { $0?.isLastingRefusal == true ? $0 : nil }
         if refusals.count >= self.needed { throw refusals[0] }
         while !Task.isCancelled {
+            for node in self.nodes where self.configuration.restartGuard != nil { node.checkData {} }
             try? await Task.sleep(for: Self.clockInterval)
             _ = await self.readClocks()
         }
     }
 
-    /// Returns whether a server has been up for longer than any lease, so that its votes count.
+    /// Returns whether a server has kept its data for longer than any lease, so that its votes count.
     func counts(_ number: Int, ages: [ServerUptime?]? = nil) -> Bool {
         guard let time = self.configuration.restartGuard else { return true }
         return ServerUptime.hasBeenUp(number, of: ages ?? self.nodes.map(\.age), for: time, at: .now)

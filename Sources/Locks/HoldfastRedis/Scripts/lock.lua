@@ -13,6 +13,7 @@
 -- These keys do not belong to one lock:
 --   hf:o:{OWNER}      set: the locks that an owner waits for; see waits.lua
 --   hf:o:{TAG}:token  string: the high-water mark, which is the highest token of the server (TAG is empty) or the slot
+--   hf:o:{}:emptied   string: when a server of a majority has lost its data; see emptied.lua
 --
 -- A script receives the names of the lock and its record, and derives the others. On a cluster it also receives a third
 -- name, hf:{x}:nTAG, so that a node replies with TRYAGAIN before the script starts while the slot migrates; see
