@@ -18,8 +18,8 @@ package struct HoldfastCommand: AsyncParsableCommand {
             --store or $HOLDFAST_STORE selects the store that keeps the locks:
             \(StoreKind.with(.locks).table)
 
-            Without them, your processes on this machine share a SQLite file. If the shared caches are in another \
-            store, name it with --caches-store or $HOLDFAST_CACHES_STORE.
+            `sqlite:` without a path is a file for your processes on this machine. Once that file exists, it is the \
+            default. If the shared caches are in another store, name it with --caches-store or $HOLDFAST_CACHES_STORE.
 
             To print a completion script for your shell:
               holdfast --generate-completion-script bash|zsh|fish

@@ -86,7 +86,7 @@ package struct WatchCommand: AsyncParsableCommand {
         }
         let (pattern, interval, format) = (ResourcePattern(shown: self.pattern), self.interval, self.output.format)
         let notice = WaitNotice(store: try self.storage.name())
-        try await self.storage.withService { service, _ in
+        try await self.storage.keepLooking { service in
             var before: [Resource: ResourceStatus] = [:]
             var isFirst = true
             var isAway = false

@@ -91,8 +91,8 @@ package struct TopCommand: AsyncParsableCommand {
         do {
             try await inbox.cancelling {
                 guard url.keepsLocks else { return try await loop.run() }
-                let store = try await storage.openIfEvicting() ?? storage.open()
-                try await withLockService(store: store) { service in
+                let evicting = try await storage.openIfEvicting()
+                try await storage.keepLooking(at: evicting) { service in
                     var loop = loop
                     loop.locks = {
                         let showsLoads = hasCaches && pattern.mayMatchLoads

@@ -84,7 +84,13 @@ package enum StoreFactory {
     /// The path of a lock file that nobody made yet; `nil` for a store that exists or has no file.
     package static func missingFile(of url: StoreURL) -> String? {
         guard case .sqlite(let path) = url.locks, let file = SQLiteLockStore(path: path).path else { return nil }
-        return access(file, F_OK) != 0 && errno == ENOENT ? file : nil
+        var files: [String] = [file]
+        // A session with `XDG_STATE_HOME` also uses the default file that cron has made without it.
+        if path == nil, let home = Environment.process["HOME"], let usual = LockFilePath.defaultFile(["HOME": home]) {
+            files.append(usual)
+        }
+        let isMissing = files.allSatisfy { (file: String) in access(file, F_OK) != 0 && errno == ENOENT }
+        return isMissing ? file : nil
     }
 
     /// The versions of the libraries that the stores use.

@@ -18,8 +18,11 @@ extension StoreOptions {
         let caches = own.contains { $0.severity == .problem } ? nil : try self.cacheOperator(bus: nil)
         if let second, let caches { own.append(try await Self.check(caches.tier, at: second)) }
         if let caches { own += try self.singleServer(of: caches.tier) + (await Self.masters(of: caches)) }
+        if self.lacksStore {
+            own.append(Finding(name: "locks", value: "no store", severity: .warning, advice: Self.adviceWithoutStore))
+        }
         var found: Doctor.Examination
-        if url.keepsLocks, url.scheme != "file" || missingFile == nil {
+        if url.keepsLocks, !self.lacksStore, url.scheme != "file" || missingFile == nil {
             let store = try StoreFactory.make(url)
             var notes = (store as? RedisLockStore).map { [Self.permissionsOfService(on: $0.configuration)] } ?? []
             if store is RedisQuorumLockStore, let shards = caches?.tier as? ShardedTier {

@@ -16,7 +16,7 @@ package struct StoreOptions: StoreSource {
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "The URL of the store; `holdfast --help` lists the forms (default: $HOLDFAST_STORE, or your SQLite file on this machine). `ps` shows this option: if the URL contains a password, use $HOLDFAST_STORE or --store-file.",
+            "The URL of the store; `holdfast --help` lists the forms (default: $HOLDFAST_STORE, or your SQLite file on this machine if it exists). `ps` shows this option: if the URL contains a password, use $HOLDFAST_STORE or --store-file.",
             valueName: "url"
         )
     )
@@ -65,7 +65,7 @@ package struct StoreOptions: StoreSource {
                 guard !URLText.trimmed(store).isEmpty else {
                     throw CommandFailure(
                         ExitStatus.configuration,
-                        message: "HOLDFAST_STORE is empty; set it to a URL, or unset it to use your SQLite file"
+                        message: "HOLDFAST_STORE is empty; set it to a URL, or to sqlite: for your own file"
                     )
                 }
                 return try StoreURL(store)
@@ -100,7 +100,7 @@ package struct StoreOptions: StoreSource {
     }
 
     /// Opens the store.
-    package func open() throws -> any LockStore { try StoreFactory.make(self.url()) }
+    package func open() throws -> any LockStore { try StoreFactory.make(self.urlForLocks()) }
 
     /// The store's name for output, without secrets.
     package func name() throws -> String { TerminalText.escaped(StoreFactory.name(of: try self.url())) }
@@ -116,7 +116,8 @@ package struct StoreOptions: StoreSource {
         guard let path = StoreFactory.missingFile(of: url) else {
             return try await waitsOnlyForStore ? self.asking(work) : self.withService(work)
         }
-        Output.note("there is no lock file at \(TerminalText.escaped(path)); the first lock makes it")
+        let remedy = self.lacksStore ? "name a store with --store or $HOLDFAST_STORE" : "the first lock makes it"
+        Output.note("there is no lock file at \(TerminalText.escaped(path)); \(remedy)")
         let store = MemoryStore()
         return try await withLockService(store: store) { try await work($0, store) }
     }

@@ -133,7 +133,7 @@ package struct BenchCommand: AsyncParsableCommand {
             )
         }
         if case .cache(let workload) = self.workload { return try await self.measure(workload) }
-        let url = try self.storage.url()
+        let url = try self.storage.urlForLocks()
         if case .stampede = self.workload {
             let figures = try await self.interruptible {
                 try await self.stampede.measure(on: url, processes: self.processes)
@@ -192,7 +192,7 @@ package struct BenchCommand: AsyncParsableCommand {
         guard workload == .cold else {
             return try Output.line(try await bench.measure(version: HoldfastProgram.version).text)
         }
-        let url = try self.storage.url()
+        let url = try self.storage.urlForLocks()
         try Output.line(try await self.interruptible { try await Self.measure(bench, on: url) }.text)
     }
 
@@ -340,7 +340,7 @@ package struct BenchWorkerCommand: AsyncParsableCommand {
     package func run() async throws {
         let mine = (0..<self.workload.workers).filter { $0 % self.processes == self.process }
         let workers = BenchWorkers(self.workload, run: self.label, workers: mine, calls: self.calls)
-        let store = try self.executor.store(try self.storage.url())
+        let store = try self.executor.store(try self.storage.urlForLocks())
         let (logs, _, cpu) = try await workers.work(
             on: store,
             executor: StoreFactory.executor(of: store),
