@@ -33,7 +33,7 @@ import NIOCore
 ///
 /// The handler may have had its effect, so no error of Holdfast that it throws has `Retry-After`. In an outage, a
 /// cache's `set`, removal or invalidation does not throw in the handler, and a driver's `set` or `remove` waits for up
-/// to 10 s.
+/// to 10 s. If the handler ends with the error of such a call of a driver, its outcome counts as unknown.
 ///
 /// The client is named first. Then the whole body is read before the lock, up to ``IdempotencyOptions/maximumBody``. An
 /// error with a final status is stored, and thrown again for each repeat.

@@ -88,15 +88,20 @@ public struct RequestLock<Context: RequestContext>: RouterMiddleware {
                         let response = try await Upload.$isAwaited.withValue(true) {
                             try await next.respond(to: request, context: context)
                         }
-                        return try await LockedBody.finish(
-                            response,
-                            under: lease,
-                            of: self.requests.locks,
-                            stall: stall
-                        )
+                        return try await self.finish(response, under: lease, stall: stall)
                     }
                 }
             }
+        }
+    }
+
+    private func finish(_ response: Response, under lease: Lease, stall: Duration) async throws -> Response {
+        do {
+            return try await LockedBody.finish(response, under: lease, of: self.requests.locks, stall: stall)
+        } catch {
+            // The handler has had its effect, whatever becomes of its body.
+            KeyState.current?.noteInterruption()
+            throw error
         }
     }
 }

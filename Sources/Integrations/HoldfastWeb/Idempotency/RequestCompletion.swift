@@ -3,6 +3,7 @@
 #if Hummingbird || Vapor
 import HTTPTypes
 package import Holdfast
+import HoldfastCache
 import HoldfastCore
 import HoldfastSupport
 import Logging
@@ -63,7 +64,7 @@ package enum KeyState: Sendable {
         if case .open(let completion) = self { await completion.prepareCommit() }
     }
 
-    /// Says that the handler was cancelled inside the middleware, so that nobody knows how far it got.
+    /// Says that the handler was cancelled inside the middleware, or that its response has failed after it had returned.
     package func noteInterruption() {
         if case .open(let completion) = self { completion.noteInterruption() }
     }
@@ -104,10 +105,16 @@ package final class RequestCompletion: Sendable {
     /// Whether the attempt was withdrawn for a transaction.
     var hasWithdrawnAttempt: Bool { self.isWithdrawn.load(ordering: .relaxed) }
 
-    /// Returns whether a handler without a final response has failed by itself, and was not stopped in its work.
+    /// Returns whether a handler without a final response has failed by itself.
+    ///
+    /// Not so if it was stopped in its work, or by a write that follows an effect, such as that of its session.
     func allowsRepeat(after ending: Result<some WebResponse, any Error>) -> Bool {
-        if case .failure(let error as LockError) = ending, error.code == .lost { return false }
-        return !Task.isCancelled && !self.isInterrupted.load(ordering: .relaxed)
+        switch ending {
+        case .failure(is CancellationError): false
+        case .failure(let error as LockError) where error.code == .lost: false
+        case .failure(let error as CacheError) where error.followsEffect: false
+        default: !Task.isCancelled && !self.isInterrupted.load(ordering: .relaxed)
+        }
     }
 
     fileprivate func noteRollback() { self.unsent.withLock { $0 = nil } }

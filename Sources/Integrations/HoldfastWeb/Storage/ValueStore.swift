@@ -162,14 +162,17 @@ package struct ValueStore: Sendable {
         return true
     }
 
-    /// Repeats a change for some time if an error would let a request with an idempotency key take effect again.
+    /// Repeats a change for some time in a request with an idempotency key, whose outcome a failure would leave unknown.
     private func outlastingOutage(_ change: () async throws -> Void) async throws {
+        guard RecordedWork.isRunning else { return try await change() }
         let end = ContinuousClock.now + Self.longestOutage
-        try await RecordedWork.pauses.retrying(
-            while: { RecordedWork.isRunning && ($0 as? CacheError)?.code == .tierUnavailable && .now < end },
-            sleep: { try await Task.sleep(for: $0) },
-            change
-        )
+        try await Self.afterEffect {
+            try await RecordedWork.pauses.retrying(
+                while: { ($0 as? CacheError)?.code == .tierUnavailable && .now < end },
+                sleep: { try await Task.sleep(for: $0) },
+                change
+            )
+        }
     }
 
     /// Removes the value of a key, and returns it to one caller.

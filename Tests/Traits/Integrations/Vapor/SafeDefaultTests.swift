@@ -125,4 +125,25 @@ struct SafeDefaultTests {
         }
         #expect(try await self.shop.payments == 1)
     }
+
+    @Test(arguments: [false, true])
+    func `a handler that has paid is not run again because a removal from a cache fails`(hasOwnTask: Bool) async throws
+    {
+        let tier = MemoryCacheTier()
+        tier.fault = .fail
+        let balances = try CacheService(tier: tier).sharedCache("balances", of: Int.self, keyedBy: Int.self)
+        try await self.shop.withApp { app in
+            try app.grouped(IdempotencyMiddleware(app.holdfast) { _ in "ada" }).post("pay") { request async throws in
+                try await request.db.pay()
+                if hasOwnTask {
+                    try await Task.detached { try await balances.remove(1) }.value
+                } else {
+                    try await balances.remove(1)
+                }
+                return HTTPStatus.created
+            }
+            for _ in 0..<2 { _ = try await app.testing().sendRequest(.POST, "pay", headers: ["Idempotency-Key": "a"]) }
+        }
+        #expect(try await self.shop.payments == 1)
+    }
 }

@@ -29,6 +29,8 @@ struct PaysOnceTests {
         }
     }
 
+    enum Interruption: CaseIterable { case cancelledChild, expiredSession, failedLogout }
+
     private struct Declined: Error {}
 
     private let runs = Collector<Int>()
@@ -49,8 +51,11 @@ struct PaysOnceTests {
                 return "paid"
             }
             router.post("payments") { _, _ in try await pay() }
-            router.group("locked").add(middleware: RequestLock(locks) { _, _ in "account" }).post { _, _ in
-                try await pay()
+            let locked = router.group("locked").add(middleware: RequestLock(locks) { _, _ in "account" })
+            locked.post { _, _ in try await pay() }
+            locked.post("receipt") { _, _ in
+                _ = try await pay()
+                return Response(status: .ok, body: ResponseBody(contentLength: 7) { _ in throw Declined() })
             }
         } test: { client, locks in
             try await test(PaymentClient(client: client), locks)
@@ -97,15 +102,54 @@ struct PaysOnceTests {
         #expect(self.runs.values.count == 1)
     }
 
-    @Test(arguments: [true, false])
-    func `a handler that has thrown runs again`(isOwnDriver: Bool) async throws {
+    @Test func `a handler whose body fails under a lock is not run again`() async throws {
+        try await self.withShop(HoldfastPersistDriver(MemoryCacheTier())) { client, _ async throws in
+            #expect(try await client.pay("10 EUR", key: "a", path: "/locked/receipt").status == .internalServerError)
+            #expect(try await client.pay("10 EUR", key: "a", path: "/locked/receipt").status == .conflict)
+        }
+        #expect(self.runs.values.count == 1)
+    }
+
+    @Test(arguments: Interruption.allCases)
+    func `a handler that is stopped after its payment is not run again`(by interruption: Interruption) async throws {
+        let tier = MemoryCacheTier()
+        let sessions = try HoldfastPersistDriver(tier)
+        try await self.withShop(HoldfastPersistDriver(MemoryCacheTier())) {
+            switch interruption {
+            case .cancelledChild: throw CancellationError()
+            case .expiredSession: try await sessions.set(key: "hbs.ada", value: 1, expires: nil)
+            case .failedLogout:
+                tier.fault = .fail
+                try await sessions.remove(key: "hbs.ada")
+            }
+        } test: { client, _ async throws in
+            #expect(try await client.pay("10 EUR", key: "a").status != .ok)
+            #expect(try await client.pay("10 EUR", key: "a").text.contains("unknown"))
+        }
+        #expect(self.runs.values.count == 1)
+    }
+
+    @Test func `a handler that could not read its session runs again`() async throws {
+        let tier = MemoryCacheTier()
+        tier.fault = .fail
+        let sessions = try HoldfastPersistDriver(tier)
+        try await self.withShop(HoldfastPersistDriver(MemoryCacheTier())) {
+            _ = try await sessions.get(key: "hbs.ada", as: Int.self)
+        } test: { client, _ async throws in
+            #expect(try await client.pay("10 EUR", key: "a").status == .internalServerError)
+            #expect(try await client.pay("10 EUR", key: "a").status == .ok)
+        }
+    }
+
+    @Test(arguments: [true, false], ["/payments", "/locked"])
+    func `a handler that has thrown runs again`(isOwnDriver: Bool, path: String) async throws {
         let driver: any PersistDriver =
             isOwnDriver ? try HoldfastPersistDriver(MemoryCacheTier()) : MemoryPersistDriver()
         try await self.withShop(driver) {
             throw Declined()
         } test: { client, _ async throws in
-            #expect(try await client.pay("10 EUR", key: "a").status == .internalServerError)
-            #expect(try await client.pay("10 EUR", key: "a").status == .ok)
+            #expect(try await client.pay("10 EUR", key: "a", path: path).status == .internalServerError)
+            #expect(try await client.pay("10 EUR", key: "a", path: path).status == .ok)
         }
     }
 
