@@ -13,33 +13,39 @@ enum HarmlessHeaders {
 
     private static let browsers = [
         "user-agent", "referer", "accept", "accept-charset", "accept-encoding", "accept-language", "dnt", "sec-gpc",
-        "upgrade-insecure-requests", "purpose", "sec-purpose",
+        "upgrade-insecure-requests", "purpose", "sec-purpose", "sec-speculation-tags",
     ]
 
-    /// Where the client is, and which way its request has taken.
+    /// Where the client is.
+    private static let addresses = [
+        "x-forwarded-for", "x-original-forwarded-for", "x-real-ip", "client-ip", "x-client-ip", "x-client-port",
+        "true-client-ip", "x-envoy-external-address", "cf-connecting-ip", "cf-connecting-ipv6", "cf-pseudo-ipv4",
+        "cf-ipcountry", "cloudfront-viewer-address", "fastly-client-ip", "fastly-temp-xff", "x-azure-clientip",
+        "x-azure-socketip", "do-connecting-ip", "fly-client-ip", "x-nf-client-connection-ip", "x-vercel-forwarded-for",
+    ]
+
+    /// Which way a request has taken, and when.
     private static let proxies = [
-        "via", "cdn-loop", "x-forwarded-for", "x-forwarded-server", "x-original-forwarded-for", "x-real-ip",
-        "x-client-ip", "true-client-ip", "x-request-start", "x-queue-start", "connect-time", "total-route-time",
-        "x-varnish", "x-timer", "x-envoy-attempt-count", "x-envoy-decorator-operation",
-        "x-envoy-expected-rq-timeout-ms",
-        "x-envoy-external-address", "cf-ray", "cf-connecting-ip", "cf-connecting-ipv6", "cf-ipcountry", "cf-visitor",
-        "fastly-client", "fastly-client-ip", "fastly-ff", "fastly-orig-accept-encoding", "fastly-ssl",
-        "fastly-temp-xff",
-        "akamai-grn", "akamai-origin-hop", "x-akamai-config-log-detail", "x-amz-cf-id", "x-azure-ref",
-        "x-azure-clientip", "x-azure-socketip", "x-azure-requestchain", "x-azure-requestchainv2", "x-appgw-trace-id",
-        "x-arr-log-id", "fly-client-ip", "fly-request-id", "x-vercel-id",
+        "via", "cdn-loop", "x-forwarded-server", "x-request-start", "x-queue-start", "connect-time", "total-route-time",
+        "x-timer", "x-envoy-attempt-count", "x-envoy-decorator-operation", "x-envoy-expected-rq-timeout-ms",
+        "cf-visitor", "fastly-client", "fastly-ff", "fastly-orig-accept-encoding", "fastly-ssl", "akamai-origin-hop",
+        "x-akamai-config-log-detail", "x-azure-requestchain", "x-azure-requestchainv2",
+    ]
+
+    /// The numbers that proxies give to requests.
+    private static let requestIDs = [
+        "x-request-id", "request-id", "x-correlation-id", "x-unique-id", "x-varnish", "x-kong-request-id", "cf-ray",
+        "akamai-grn", "x-amz-cf-id", "x-azure-ref", "x-appgw-trace-id", "x-arr-log-id", "fly-request-id",
+        "x-nf-request-id", "x-railway-request-id", "rndr-id", "x-vercel-id",
     ]
 
     private static let tracers = [
-        "x-request-id", "request-id", "x-correlation-id", "x-unique-id", "x-trace-id", "traceparent", "tracestate",
-        "b3",
-        "uber-trace-id", "grpc-trace-bin", "x-amzn-trace-id", "x-cloud-trace-context", "request-context",
-        "sentry-trace",
-        "newrelic", "x-newrelic-id", "x-newrelic-transaction", "elastic-apm-traceparent", "x-dynatrace", "sw8",
-        "x-ot-span-context",
+        "x-trace-id", "traceparent", "tracestate", "b3", "uber-trace-id", "grpc-trace-bin", "x-amzn-trace-id",
+        "x-cloud-trace-context", "request-context", "sentry-trace", "newrelic", "x-newrelic-id",
+        "x-newrelic-transaction", "elastic-apm-traceparent", "x-dynatrace", "sw8", "x-ot-span-context",
     ]
 
-    private static let names = Set(transport + browsers + proxies + tracers)
+    private static let names = Set(transport + browsers + addresses + proxies + requestIDs + tracers)
     private static let prefixes = ["sec-fetch-", "sec-ch-ua", "x-b3-", "x-datadog-", "x-instana-", "ot-tracer-"]
 
     /// The first media types of clients that take a page, or what a page loads, in any form.

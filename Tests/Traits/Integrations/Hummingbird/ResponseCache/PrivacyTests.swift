@@ -36,6 +36,8 @@ struct PrivacyTests {
         ["CF-Ray": "@-FRA", "CF-Connecting-IP": "192.0.2.@", "CF-IPCountry": "DE", "CDN-Loop": "cloudflare"],
         ["Via": "2.0 @.cloudfront.net", "X-Amz-Cf-Id": "@", "Fastly-Client-IP": "192.0.2.@", "X-Varnish": "@"],
         ["Traceparent": "00-@-01", "X-B3-TraceId": "@", "X-Datadog-Trace-Id": "@", "Baggage": "sentry-trace_id=@"],
+        ["CloudFront-Viewer-Address": "192.0.2.@:@", "Client-IP": "192.0.2.@:@", "X-Client-Port": "@"],
+        ["X-Kong-Request-Id": "@", "Rndr-Id": "@", "X-NF-Request-Id": "@", "DO-Connecting-IP": "192.0.2.@"],
     ]
 
     private static func fields(_ pairs: [String: String], number: Int = 0) -> HTTPFields {
@@ -64,7 +66,7 @@ struct PrivacyTests {
         let handler = PageHandler.numbers()
         try await PageServer().run(handler) { client in
             for number in 0..<100 {
-                let headers = Self.browsers[number % 4].merging(Self.gateways[number % 5]) { $1 }
+                let headers = Self.browsers[number % 4].merging(Self.gateways[number % 7]) { $1 }
                 _ = try await client.get("/a", headers: Self.fields(headers, number: number))
             }
         }
