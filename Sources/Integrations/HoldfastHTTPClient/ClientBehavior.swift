@@ -20,8 +20,10 @@ struct ClientBehavior: Sendable {
         self.digest = Credentials.digest(of: parts ?? ["\(UInt64.random(in: .min ... .max))"])
     }
 
-    private static func parts(of configuration: HTTPClient.Configuration) throws -> [String] {
+    /// Returns the settings as text; `nil` if a closure chooses the client's identity.
+    private static func parts(of configuration: HTTPClient.Configuration) throws -> [String]? {
         let tls = configuration.tlsConfiguration ?? .makeClientConfiguration()
+        guard tls.sslContextCallback == nil, tls.pskClientProvider == nil else { return nil }
         let certificates = try tls.certificateChain.map { source in
             guard case .certificate(let certificate) = source else { return "\(source)" }
             return "\(try certificate.toDERBytes())"

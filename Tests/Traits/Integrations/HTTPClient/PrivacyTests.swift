@@ -8,6 +8,7 @@ import HoldfastTesting
 import NIOCore
 import NIOHTTP1
 import NIOHTTPCompression
+import NIOSSL
 import Testing
 
 @Suite("No response reaches another customer or another kind of client")
@@ -42,10 +43,14 @@ struct PrivacyTests {
         }
     }
 
-    @Test(arguments: ["nothing", "redirects", "decompression"])
+    @Test(arguments: ["nothing", "redirects", "decompression", "identity"])
     func `clients share responses only if they would get the same`(difference: String) async throws {
         let bench = try ClientBench(isShared: true)
         var configuration = HTTPClient.Configuration()
+        if difference == "identity" {
+            configuration.tlsConfiguration = .makeClientConfiguration()
+            configuration.tlsConfiguration?.sslContextCallback = { _, promise in promise.succeed(.noChanges) }
+        }
         let first = HTTPClient(configuration: configuration)
         if difference == "redirects" { configuration.redirectConfiguration = .disallow }
         if difference == "decompression" { configuration.decompression = .enabled(limit: .none) }
@@ -63,7 +68,7 @@ struct PrivacyTests {
                     .execute(HTTPClientRequest(url: url + "/old"), timeout: .seconds(120))
                 replies.append("\(response.status.code) \(try await String(buffer: response.body.collect(upTo: 10)))")
             }
-            #expect(replies == ["200 2", ["redirects": "301 3", "decompression": "200 4"][difference] ?? "200 2"])
+            #expect(replies == ["200 2", ["nothing": "200 2", "redirects": "301 3"][difference] ?? "200 4"])
         }
         for client in [first, second] { try await client.shutdown() }
     }
