@@ -6,6 +6,7 @@ import Holdfast
 import HoldfastCache
 import HoldfastCore
 import HoldfastPostgresKit
+import HoldfastSupport
 import Synchronization
 public import Vapor
 
@@ -79,7 +80,8 @@ extension Application {
                 self.holdfast.invalidateFollowedTables
             )
         } catch {
-            self.logger.error("caches can keep rows from before the migration until they expire: \(error)")
+            let cause = ErrorText.forLog(error)
+            self.logger.error("caches can keep rows from before the migration until they expire: \(cause)")
         }
     }
 }
