@@ -141,13 +141,15 @@ extension Judge {
         )
     }
 
-    /// Returns whether a fault has met an earlier attempt of the same payment, which goes on after its client has left.
+    /// Returns whether an earlier attempt of the same payment has met a fault, or was cancelled because its client left.
     private func wasInterrupted(before call: History.Call) -> Bool {
         call.request.account != nil
             && self.history.calls.contains { earlier in
                 let time = earlier.time.lowerBound...earlier.time.upperBound + Shop.accountTimeout
-                return earlier.request.key == call.request.key && earlier.time.lowerBound < call.time.lowerBound
-                    && earlier.outcome != .succeeded && !self.faults(during: time).isEmpty
+                guard earlier.request.key == call.request.key, earlier.time.lowerBound < call.time.lowerBound else {
+                    return false
+                }
+                return earlier.outcome == .left || earlier.outcome != .succeeded && !self.faults(during: time).isEmpty
             }
     }
 

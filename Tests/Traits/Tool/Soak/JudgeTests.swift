@@ -39,13 +39,19 @@ struct JudgeTests {
         #expect(self.broken == ["paid once"], "no crash excuses a repeat")
     }
 
-    @Test("The outcome of a payment is unknown only after a fault")
+    @Test("The outcome of a payment is unknown only after a fault, or after its client has left")
     mutating func unknownOutcome() {
         let request = ShopRequest(method: "POST", path: "/payments/1/payment-1", key: "payment-1", account: 1)
         self.call(request, at: 100, outcome: .unanswered)
         self.call(request, at: 130, outcome: .failed(status: 409, text: "", asksForRetry: false))
         #expect(self.broken == ["available", "available"])
         self.incident(.kill(replica: 0), during: 100...101)
+        #expect(self.broken == [])
+
+        let other = ShopRequest(method: "POST", path: "/payments/1/payment-2", key: "payment-2", account: 1)
+        self.call(other, at: 180, outcome: .failed(status: 409, text: "", asksForRetry: false))
+        #expect(self.broken == ["available"])
+        self.call(other, at: 170, outcome: .left)
         #expect(self.broken == [])
     }
 
