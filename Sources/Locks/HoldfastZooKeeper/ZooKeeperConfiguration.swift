@@ -47,9 +47,10 @@ public struct ZooKeeperConfiguration: Sendable, Hashable {
         /// Returns when the request is queued for sending, before the server has confirmed it.
         ///
         /// Later requests of this process reach the server after the release. The store repeats the release until it
-        /// succeeds or the session ends.
+        /// succeeds or the session ends. A scoped call then succeeds even if its lock was taken away before the first
+        /// renewal.
         case background
-        /// Returns when the server has confirmed the release, which takes one round trip.
+        /// Returns when the server has confirmed the release, which takes one round trip; the default.
         case confirmed
     }
 

@@ -50,6 +50,7 @@ private let commands = LockCommands(prefix: "")
 private let clusterNode: RedisConfiguration = {
     var configuration = RedisConfiguration()
     configuration.isClusterNode = true
+    configuration.refusesLoneMaster = true
     return configuration
 }()
 

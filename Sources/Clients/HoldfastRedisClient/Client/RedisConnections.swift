@@ -17,8 +17,6 @@ package final class RedisConnections: Sendable {
     package let client: RedisClient
     /// The servers.
     package let servers: Servers
-    /// Warnings about the servers.
-    package let warnings = ServerWarnings()
     private let connector: Connector
 
     /// Creates connections, which open at their first use.
@@ -40,7 +38,7 @@ package final class RedisConnections: Sendable {
         onChange: (@Sendable (MasterChange) -> Void)? = nil,
         onEvent: @escaping @Sendable (Subscription.Event) -> Void
     ) throws(LockError) {
-        self.connector = try Connector(configuration, loop: loop, warnings: self.warnings) { onChange?(.replaced(nil)) }
+        self.connector = try Connector(configuration, loop: loop) { onChange?(.replaced(nil)) }
         if let seeds = configuration.cluster {
             let cluster = try RedisCluster(
                 self.connector,

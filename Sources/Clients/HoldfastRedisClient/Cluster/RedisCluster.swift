@@ -98,7 +98,7 @@ package final class RedisCluster: Sendable {
         (configuration.host, configuration.port) = (address.host, address.port)
         configuration.isClusterNode = true
         let onChange = self.onChange
-        let connector = try Connector(configuration, loop: self.connector.loop, warnings: self.connector.warnings) {
+        let connector = try Connector(configuration, loop: self.connector.loop) {
             onChange(.replaced(address))
         }
         var shard: (@Sendable () -> String?)?

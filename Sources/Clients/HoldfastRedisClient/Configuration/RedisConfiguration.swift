@@ -62,8 +62,8 @@ public struct RedisConfiguration: Sendable, Hashable {
     public var allowsEviction: Bool
     /// Whether to refuse a master that accepts writes without its replicas (`min-replicas-to-write 0`).
     ///
-    /// Applies to masters behind Sentinel and on a cluster. After a failover, such a master and the new one can both
-    /// grant the same exclusive lock.
+    /// Applies to masters behind Sentinel and on a cluster. While such a master is cut off, it accepts changes of caches
+    /// and sessions that a failover then loses.
     public var refusesLoneMaster = false
     /// How many commands may wait for a reply before new ones are refused.
     public var maximumPending: Int

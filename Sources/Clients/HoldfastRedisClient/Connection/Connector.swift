@@ -20,8 +20,6 @@ package struct Connector: Sendable {
     private let security: TransportSecurity?
     /// Asks the Sentinels, if they are used.
     let sentinelClient: SentinelClient?
-    /// Receives warnings about the configuration of the server.
-    private(set) var warnings: ServerWarnings?
     /// The connections that this connector opens; `nil` if they do not move together.
     private(set) var group: ConnectionGroup?
 
@@ -30,17 +28,14 @@ package struct Connector: Sendable {
     /// - Parameters:
     ///   - configuration: The address and options of the server.
     ///   - loop: The event loop of the connections.
-    ///   - warnings: Receives warnings about the configuration of the server.
     ///   - onReplacement: Called on the event loop when a connection has reached another server than the previous one.
     /// - Throws: ``LockError`` if a file cannot be read, or if this build does not contain TLS.
     package init(
         _ configuration: RedisConfiguration,
         loop: any EventLoop,
-        warnings: ServerWarnings? = nil,
         onReplacement: @escaping @Sendable () -> Void = {}
     ) throws(LockError) {
         self.group = ConnectionGroup(onReplacement: onReplacement)
-        self.warnings = warnings
         self.configuration = configuration
         self.loop = loop
         self.security = try configuration.tls.map { tls throws(LockError) in
@@ -63,7 +58,6 @@ package struct Connector: Sendable {
         var connector = self
         connector.configuration.allowsEviction = true
         connector.configuration.statistics = nil
-        connector.warnings = nil
         connector.group = nil
         return connector
     }
@@ -73,11 +67,6 @@ package struct Connector: Sendable {
 
     /// Sets the handler that receives the address of the master each time Sentinels report it, if they are used.
     func watch(_ onFind: @escaping @Sendable (RedisAddress) -> Void) { self.sentinelClient?.watch(onFind) }
-
-    /// Reports a warning about the configuration of the connected server.
-    func warn(_ message: String) {
-        self.warnings?.say(message, of: self.configuration.socketPath ?? (self.found ?? self.address).description)
-    }
 
     private var address: RedisAddress {
         RedisAddress(host: self.configuration.host, port: self.configuration.port)

@@ -29,7 +29,7 @@ package struct Handshake: Sendable {
         if !configuration.isSentinel { steps.append(.server) }
         if !configuration.allowsEviction { steps.append(.memory) }
         let hasSuccessors = configuration.sentinels != nil || configuration.isClusterNode
-        if hasSuccessors { steps.append(.replication) }
+        if hasSuccessors, configuration.refusesLoneMaster { steps.append(.replication) }
         self.steps = steps
     }
 
@@ -46,9 +46,6 @@ package struct Handshake: Sendable {
         // The server may accept a new connection when another client disconnects.
         return meaning.kind == "ERR" ? LockError(.storeUnavailable, meaning.error.message) : meaning.error
     }
-
-    /// Warnings about the configuration of a server that is not refused.
-    package private(set) var warnings: [String] = []
 
     /// Writes the commands that were not written yet.
     package mutating func encode(_ encoder: inout CommandEncoder) {
@@ -91,10 +88,9 @@ package struct Handshake: Sendable {
             let meaning = RedisErrorLine(line)
             switch step {
             // Errors of explicit settings must not be ignored.
-            case .authenticate, .select, .readOnly: throw meaning.error
-            case .replication where self.configuration.refusesLoneMaster: throw meaning.error
+            case .authenticate, .select, .readOnly, .replication: throw meaning.error
             // These commands are optional.
-            case .name, .role, .server, .memory, .replication, .policy:
+            case .name, .role, .server, .memory, .policy:
                 if meaning.kind == "NOAUTH" || meaning.kind == "DENIED" { throw meaning.error }
                 // Do not skip the check because of a temporary error.
                 if meaning.retry == .here { throw meaning.error }
@@ -152,32 +148,28 @@ package struct Handshake: Sendable {
         )
     }
 
-    /// Detects a master that accepts writes without its replicas.
+    /// Refuses a master that accepts writes without its replicas.
     ///
     /// `INFO` contains the field for good replicas only if `min-replicas-to-write` is set.
-    private mutating func checkReplicas(_ info: String) throws(LockError) {
+    private func checkReplicas(_ info: String) throws(LockError) {
         let role = Self.field("role", of: info)
         guard role == "master" || role == nil else { return }
-        let warning: String
+        let reason: String
         if role == nil {
-            warning =
-                "it does not say whether it still accepts writes after it has lost its replicas; a new master could then "
-                + "grant the same locks; make sure that min-replicas-to-write and min-replicas-max-lag are 1 or more"
+            reason =
+                "it does not say whether it still accepts writes after it has lost its replicas; let the user run INFO"
         } else if Self.field("min_slaves_good_slaves", of: info) == nil {
-            warning =
-                "it still accepts writes after it has lost its replicas, and a new master can then grant the same locks; "
-                + "set min-replicas-to-write and min-replicas-max-lag to 1 or more"
+            reason =
+                "it still accepts writes after it has lost its replicas; set min-replicas-to-write and "
+                + "min-replicas-max-lag to 1 or more"
         } else if !self.version.heedsReplicas {
-            warning =
-                "it still accepts writes after it has lost its replicas, and a new master can then grant the same locks: "
-                + "before version 7 min-replicas-to-write does not hold for scripts; update it, or add replicas=1 to the URL"
+            reason = "before version 7 min-replicas-to-write does not hold for scripts; update it"
         } else {
             return
         }
-        guard self.configuration.refusesLoneMaster else { return self.warnings.append(warning) }
         throw LockError(
             .storeRefused,
-            "the Redis master is refused: \(warning), or leave lone-master=refuse out of the URL"
+            "the Redis master is refused: \(reason), or leave lone-master=refuse out of the URL"
         )
     }
 

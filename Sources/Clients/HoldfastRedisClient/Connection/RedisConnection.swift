@@ -261,7 +261,6 @@ final class RedisConnection: Sendable {
         var hasOpened = false
         var wasUnreachable = false
         var isReady = false
-        var warnings: [String] = []
         var questions = CommandEncoder(ByteBuffer())
         var asked: (any Channel)?
         let delegate: (any RedisConnectionDelegate)? = self.state.withLock { state in
@@ -287,7 +286,6 @@ final class RedisConnection: Sendable {
                         state.openedAt = .now()
                         state.report = handshake.report
                         if self.configuration.asksUptime { state.uptime.observe(handshake.report, at: .now) }
-                        warnings = handshake.warnings
                     }
                 } catch {
                     refusal = error
@@ -299,7 +297,6 @@ final class RedisConnection: Sendable {
         if let refusal {
             self.ended(refusal.code == .storeUnavailable ? .unfit(refusal) : .refused(refusal), attempt: attempt)
         } else if hasOpened {
-            for warning in warnings { self.connector.warn(warning) }
             let occasion = self.state.withLock { exchange(&$0.occasion, with: .ordinary) }
             self.connector.group?.opened(self, on: occasion, wasUnreachable: wasUnreachable, by: self.connector)
             delegate?.connectionOpened()

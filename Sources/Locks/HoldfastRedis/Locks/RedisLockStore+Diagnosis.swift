@@ -174,7 +174,7 @@ extension RedisLockStore: DiagnosableStore {
                 value: count,
                 severity: isLone ? .warning : .ok,
                 advice: isLone
-                    ? "a master that has lost its replicas still grants locks, and a new master can grant the same; set it to 1 or more"
+                    ? "a master that has lost its replicas still accepts changes of caches and sessions, which a failover loses; set it to 1 or more"
                     : nil
             )
         } catch {

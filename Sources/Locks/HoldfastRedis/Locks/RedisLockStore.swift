@@ -35,8 +35,8 @@ import Synchronization
 /// **Keys of other programs.** A request fails if its key contains other data. A forced release deletes a foreign key
 /// only if its value looks like a lock: a random token, or a single word with an expiry.
 ///
-/// **Managed services.** If a server reports its eviction policy neither by `CONFIG` nor in `INFO`, locks work with a
-/// warning, which `onCaution` receives. A plain server takes up to 32 locks in one command, and a proxy one.
+/// **Managed services.** A server that reports its eviction policy neither by `CONFIG` nor in `INFO` is refused, unless
+/// ``RedisConfiguration/allowsEviction`` is set. A plain server takes up to 32 locks in one command, and a proxy one.
 public final class RedisLockStore: LockStore {
     private final class Replacements: Sendable { let count = Atomic(0) }
 
@@ -371,18 +371,7 @@ public final class RedisLockStore: LockStore {
         return reply
     }
 
-    // MARK: - Signals and warnings
-
-    /// Sets the handler for warnings about the configuration of servers.
-    ///
-    /// The store reports each warning once, when it connects to a server. Warnings concern masters behind Sentinel or
-    /// on a cluster that grant locks without their replicas (`min-replicas-to-write 0`), unless
-    /// ``RedisConfiguration/refusesLoneMaster`` refuses them, and servers that do not report whether they evict keys.
-    ///
-    /// - Parameter handler: The handler, which replaces the previous one. It must not block.
-    public func onCaution(_ handler: @escaping @Sendable (RedisCaution) -> Void) {
-        self.connections.warnings.handle(handler)
-    }
+    // MARK: - Signals
 
     /// Subscribes to signals; see ``LockStore/subscribe(_:)``.
     ///

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCore
-public import HoldfastRedisClient
+import HoldfastRedisClient
 import HoldfastSupport
 import NIOCore
 import NIOPosix
@@ -65,7 +65,6 @@ public final class RedisQuorumLockStore: LockStore {
     let clocks: Mutex<ClockMonitor>
     let loop: any EventLoop
     private let onAlarm: Mutex<@Sendable (ClockAlarm) -> Void>
-    private let warnings = ServerWarnings()
 
     /// Creates a store from a URL, without connecting yet.
     ///
@@ -90,10 +89,10 @@ public final class RedisQuorumLockStore: LockStore {
         var generator = SystemRandomNumberGenerator()
         let channel = "hf:c:\(Hex.text(of: generator.next()))"
         let owner = WeakReference<RedisQuorumLockStore>()
-        self.nodes = try configuration.servers.enumerated().map { [warnings] number, server in
+        self.nodes = try configuration.servers.enumerated().map { number, server in
             var server = server
             server.asksUptime = configuration.restartGuard != nil
-            let connector = try Connector(server, loop: loop, warnings: warnings)
+            let connector = try Connector(server, loop: loop)
             return QuorumNode(connector, channel: channel) {
                 owner.value?.heard($0, from: number)
             } onChange: {
@@ -104,11 +103,6 @@ public final class RedisQuorumLockStore: LockStore {
     }
 
     deinit { for node in self.nodes { node.close() } }
-
-    /// Sets the handler for warnings about the configuration of servers, each of which is reported once.
-    ///
-    /// - Parameter handler: The handler, which replaces the previous one. It must not block.
-    public func onCaution(_ handler: @escaping @Sendable (RedisCaution) -> Void) { self.warnings.handle(handler) }
 
     /// Exclusive, shared and update mode, conversions, lock delays, and information about waits, but no strict order.
     public var capabilities: StoreCapabilities {

@@ -6,10 +6,10 @@ import Synchronization
 extension ZooKeeperLockStore {
     /// Releases a lock; see ``LockStore/release(_:)``.
     ///
-    /// With ``ZooKeeperConfiguration/Release/background``, the default, the call takes no round trip. The delete is
+    /// With ``ZooKeeperConfiguration/Release/background``, the call takes no round trip. The delete is
     /// queued for sending and is repeated until it succeeds. Later requests of this process reach the servers after it.
     /// If another program learns of the release in another way, it can find the lock still held for a moment. With
-    /// ``ZooKeeperConfiguration/Release/confirmed``, the call takes one round trip.
+    /// ``ZooKeeperConfiguration/Release/confirmed``, the default, the call takes one round trip.
     ///
     /// - Parameter grant: The grant.
     /// - Returns: The result of the release.

@@ -27,13 +27,11 @@ package enum StoreFactory {
             let message = "\(url) keeps entries of caches and no locks; use \(StoreKind.with(.locks).forms)"
             throw CommandFailure(ExitStatus.configuration, message: message)
         }
-        if let store = store as? RedisLockStore {
+        if store is RedisLockStore {
             if StoreURL.namesNoHost(url.text) {
                 Output.note("the store's URL names no host; using Redis on this machine, which no other one shares")
             }
-            store.onCaution { Output.note("Redis server \($0.server): \($0.message)") }
         } else if let store = store as? RedisQuorumLockStore {
-            store.onCaution { Output.note("Redis server \($0.server): \($0.message)") }
             store.onClockAlarm { alarm in
                 let what = alarm.isJump ? "jumped by" : "differs from the others by"
                 Output.note(

@@ -39,29 +39,6 @@ struct SentinelLimitTests {
     }
 
     @Test(.row("R9"))
-    func `a master that accepts writes without replicas causes one warning`() async throws {
-        let servers = try await RedisSentinelServers()
-        let store = try RedisLockStore(url: servers.url)
-        let said = Mutex<[RedisCaution]>([])
-        store.onCaution { caution in said.withLock { $0.append(caution) } }
-        for _ in 0..<3 {
-            let (request, waiter) = (Make.request("x"), Make.request("x"))
-            #expect(try await store.acquire(request).token != nil)
-            #expect(try await store.acquire(waiter).queued != nil)
-            #expect(try await store.withdraw(waiter.key) == .withdrawn)
-            #expect(try await store.release(request.key) == .released)
-        }
-        let master = try #require(try servers.master())
-        let cautions = said.withLock { $0 }
-        #expect(cautions.map(\.server) == ["127.0.0.1:\(master.port)"])
-        #expect(cautions.first?.message.contains("min-replicas-to-write") == true)
-        #expect(try master.execute("CONFIG", "SET", "min-replicas-to-write", "1") == "OK")
-        let calm = try RedisLockStore(url: servers.url)
-        calm.onCaution { _ in Issue.record("there is nothing to say") }
-        #expect(try await calm.acquire(Make.request("y")).token != nil)
-    }
-
-    @Test(.row("R9"))
     func `an upgrade that too few replicas confirm fails, and the lock keeps its mode`() async throws {
         let servers = try await RedisSentinelServers()
         let store = try RedisLockStore(url: servers.url + "?replicas=2&replica-timeout=200ms&timeout=3s")

@@ -34,7 +34,7 @@ struct HandshakeTests {
     @Test
     func `a server that says that it keeps all keys is asked nothing more`() throws {
         var (handshake, isOver) = try Self.greet(Self.server, Self.safe)
-        #expect(isOver && handshake.isStandalone && handshake.warnings.isEmpty)
+        #expect(isOver && handshake.isStandalone)
         #expect(Self.questions(&handshake).isEmpty)
     }
 
@@ -45,7 +45,6 @@ struct HandshakeTests {
         #expect(Self.questions(&handshake) == ["CONFIG", "GET", "maxmemory-policy"])
         var safe = handshake
         #expect(try safe.receive([.array([Self.text("maxmemory-policy"), Self.text("noeviction")])]))
-        #expect(safe.warnings.isEmpty)
         var evicting = handshake
         let error = #expect(throws: LockError.self) {
             try evicting.receive([.array([Self.text("maxmemory-policy"), Self.text("volatile-lru")])])
@@ -82,66 +81,23 @@ struct HandshakeTests {
             ("6.2.5", "role:master\r\nmin_slaves_good_slaves:1", "before version 7"),
         ] as [(String, String, String?)]
     )
-    func `a master that would grant on alone is named, and refused where that is asked for`(
+    func `a master that accepts writes alone is refused only where that is asked for`(
         version: String,
         replication: String,
-        warning: String?
+        reason: String?
     ) throws {
         var configuration = RedisConfiguration()
         configuration.isClusterNode = true
-        let replies = [
-            .status("OK"), Self.text("redis_version:\(version)\r\n"), Self.safe, Self.text(replication),
-        ]
+        let replies = [.status("OK"), Self.text("redis_version:\(version)\r\n"), Self.safe]
         var handshake = Handshake(configuration)
         #expect(try handshake.receive(replies))
-        #expect(handshake.warnings.count == (warning == nil ? 0 : 1))
-        if let warning { #expect(handshake.warnings.first?.contains(warning) == true) }
         configuration.refusesLoneMaster = true
         var strict = Handshake(configuration)
-        let isRefused = (try? strict.receive(replies)) == nil
-        #expect(isRefused == (warning != nil))
-    }
-}
-
-/// Whether one server has all keys.
-@Suite
-struct KeyspaceProbeTests {
-    private typealias Replies = [Result<RedisReply, LockError>]
-
-    /// What servers answer that have the keys for which a closure says so.
-    private static func finding(
-        _ probe: KeyspaceProbe = KeyspaceProbe(prefix: "p:"),
-        script: RedisReply = .null,
-        has: (Int) -> Bool = { _ in true }
-    ) -> KeyspaceProbe.Finding {
-        var encoder = CommandEncoder(ByteBuffer())
-        guard case .command(let write) = probe.commands[0] else { return .unknown }
-        write(&encoder)
-        let parts = String(buffer: encoder.buffer).split(separator: "\r\n")
-        let value = Array(parts[parts.count - 3].utf8)
-        let reads = (0..<probe.commands.count - 2).map {
-            Result<RedisReply, LockError>.success(has($0) ? .string(value) : .null)
+        do {
+            let isOver = try strict.receive(replies + [Self.text(replication)])
+            #expect(isOver && reason == nil)
+        } catch {
+            #expect(reason.map { error.message.contains($0) } == true)
         }
-        return probe.finding([.success(script)] + reads + [.success(.integer(16))])
-    }
-
-    @Test
-    func `keys that one script wrote are all there, or they are on several servers`() {
-        #expect(Self.finding() == .together)
-        #expect(Self.finding { $0 != 5 } == .apart)
-        #expect(Self.finding { $0 == 0 } == .apart)
-    }
-
-    @Test(arguments: [
-        ("CROSSSLOT Keys in request don't hash to the same slot", KeyspaceProbe.Finding.apart),
-        ("MOVED 1 127.0.0.1:1", .apart), ("ERR unsupported command 'EVAL'", .apart), ("NOPERM no", .apart),
-        ("OOM command not allowed", .unknown), ("LOADING", .unknown), ("READONLY", .unknown), ("NOREPLICAS", .unknown),
-    ])
-    func `a refusal says that they are apart, a state that passes says nothing`(
-        line: String,
-        finding: KeyspaceProbe.Finding
-    ) {
-        #expect(Self.finding(script: .error(line)) == finding)
-        #expect(KeyspaceProbe(prefix: "").finding([.failure(LockError(.storeUnavailable, "gone"))]) == .unknown)
     }
 }
