@@ -44,13 +44,13 @@ struct EmptiedServerTests {
         for server in self.servers.prefix(count) { try server.execute(command) }
         #expect(await self.isGranted("other", by: running) == (count == 1))
         #expect(await !self.isGranted("x", by: running))
-        #expect(await !self.isGranted("x", by: try self.store()))
+        #expect(try await !self.isGranted("x", by: self.store()))
         #expect(try await self.store().diagnose().first { $0.name == "restart guard" }?.severity != .ok)
 
         try await Task.sleep(for: Self.restartGuard + .milliseconds(100))
         self.servers[1].kill()
         #expect(await self.isGranted("x", by: running))
-        #expect(await self.isGranted("later", by: try self.store()))
+        #expect(try await self.isGranted("later", by: self.store()))
     }
 
     @Test(.row("R3"))
@@ -60,17 +60,17 @@ struct EmptiedServerTests {
         try #require(await self.isGranted("earlier", by: store))
         for server in self.servers { try server.execute("FLUSHALL") }
         try await Task.sleep(for: Self.restartGuard + .seconds(3))
-        #expect(await self.isGranted("x", by: try self.store()))
+        #expect(try await self.isGranted("x", by: self.store()))
     }
 
     @Test(.row("R3"))
     func `servers that are new or have restarted do not wait again at their first request`() async throws {
-        #expect(await self.isGranted("x", by: try self.store()))
+        #expect(try await self.isGranted("x", by: self.store()))
         try self.servers[0].execute("FLUSHALL")
         try await self.servers[0].restart()
         self.servers[1].kill()
         try await Task.sleep(for: Self.restartGuard + .seconds(2))
-        #expect(await self.isGranted("y", by: try self.store()))
+        #expect(try await self.isGranted("y", by: self.store()))
     }
 
     @Test(.row("R3"))
@@ -79,6 +79,6 @@ struct EmptiedServerTests {
             try server.execute("FLUSHALL")
             try server.execute("SET", "hf:o:{}:token", "1700000000000000")
         }
-        #expect(await self.isGranted("x", by: try self.store()))
+        #expect(try await self.isGranted("x", by: self.store()))
     }
 }

@@ -85,10 +85,12 @@ struct HoldfastServiceTests {
         try await withHoldfast(url: server.url + "?timeout=60s") { holdfast in
             let error = await #expect(throws: LockError.self) { try await holdfast.locks.withLock("x") { _ in } }
             #expect(error?.code == .storeRefused && error?.message.contains("eviction=allow") == true)
-            #expect(try await self.prices(of: holdfast).value(for: "anvil") { 3 } == 3)
+            let prices = try self.prices(of: holdfast)
+            #expect(try await prices.value(for: "anvil") { 3 } == 3)
         }
         try await withHoldfast(url: server.url + "?timeout=60s") { holdfast in
-            #expect(try await self.prices(of: holdfast).value(for: "anvil") { 4 } == 3)
+            let prices = try self.prices(of: holdfast)
+            #expect(try await prices.value(for: "anvil") { 4 } == 3)
         }
     }
 
