@@ -70,7 +70,7 @@ import Testing
         let both = self.grant("a", 1) + self.loss(since: 2) + self.grant("b", 2)
         let release = self.lock("a", .releasing, .released(.alreadyLost))
         #expect(self.rules(both, release) == ["EXCL"])
-        #expect(self.rules(both, self.lock("a", .releasing, .released(.released))) == ["EXCL", "HONEST"])
+        #expect(self.rules(both, self.lock("a", .releasing, .released(.released))) == ["HONEST", "EXCL"])
         #expect(self.rules(both, release, self.threwLost("a")) == [])
         #expect(self.rules(both, release, self.threwLost("b")) == [])
         #expect(self.rules(both, release, self.threwLost("c")) == ["EXCL"])
