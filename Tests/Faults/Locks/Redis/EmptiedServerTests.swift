@@ -21,9 +21,8 @@ struct EmptiedServerTests {
     }
 
     private func store() throws -> RedisQuorumLockStore {
-        var configuration = RedisQuorumConfiguration(
-            servers: self.servers.map { RedisConfiguration(port: Int($0.port)) }
-        )
+        let hosts = self.servers.map { "127.0.0.1:\($0.port)" }.joined(separator: ",")
+        var configuration = try RedisQuorumConfiguration(url: "redis://\(hosts)?timeout=10s")
         configuration.restartGuard = Self.restartGuard
         configuration.waitsForAll = true
         return try RedisQuorumLockStore(configuration: configuration)

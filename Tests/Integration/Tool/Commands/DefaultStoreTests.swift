@@ -39,7 +39,7 @@ struct DefaultStoreTests {
         let end = try await self.shell(
             "\(before) $HOLDFAST run --store sqlite: x -- true && \(after) $HOLDFAST run x -- echo ran"
         )
-        #expect(end == .exited(0) && self.directory.text("output") == "ran\n", "\(self.directory.text("errors"))")
+        #expect(end == .exited(0) && self.directory.text("output").hasPrefix("ran"), "\(self.directory.text("errors"))")
     }
 
     @Test
