@@ -82,7 +82,7 @@ struct CommandTests {
         let script = """
             mkdir gone && cd gone && rmdir ../gone
             \(program) run --store sqlite:./l.db a -- true; echo $?
-            cd / && unset HOLDFAST_STORE XDG_STATE_HOME && HOME=\(home) \(program) run a -- true; echo $?
+            cd / && unset HOLDFAST_STORE XDG_STATE_HOME && HOME=\(home) \(program) run --store sqlite: a -- true; echo $?
             """
         let result = try await self.run(["run", "a", "--", "sh", "-c", "cd '\(self.directory.path)'\n\(script)"])
         #expect(result.output == "69\n69\n")
