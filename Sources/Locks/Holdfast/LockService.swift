@@ -228,7 +228,7 @@ public final class LockService: Sendable {
     ///
     /// Only one caller has the lock at a time. A further caller waits for half of the lease, 15 s at most, and so gets
     /// the lock if the first one has died or detaches it again. For the same reason, a resumed lock outlasts an outage of
-    /// the store only for that time.
+    /// the store only for that time. All resumers have the same fencing token.
     ///
     /// Takes three round trips. If the lock's mode was changed after the grant was saved, the lease has the mode and the
     /// fencing token that the store reports.

@@ -39,6 +39,8 @@ package final class ScriptedStore: ConnectingStore, JobStore {
         package var keepsJobs = true
         /// The clock of the store.
         package var timeOfDay: (@Sendable () -> Duration)?
+        /// Returns the shard of a resource.
+        package var server: (@Sendable (Resource) -> Int)?
         /// The error of all reads.
         package var refusal: LockError?
         package var losesSignals = false
@@ -98,6 +100,8 @@ package final class ScriptedStore: ConnectingStore, JobStore {
         capabilities.longestSessionLease = script.longestSessionLease
         return capabilities
     }
+
+    package func server(of resource: Resource) -> Int { self.script.withLock { $0.server }?(resource) ?? 0 }
 
     package func count(_ call: String) -> Int { self.script.withLock { $0.calls[call] ?? 0 } }
 

@@ -50,9 +50,7 @@ extension Engine {
             var wait = UpgradeWait(for: core, until: deadline, in: self)
             let token = try await wait.token()
             // A new server can lack readers that still work.
-            while let end = self.endOfTakeover(for: core.key.resource) {
-                try await self.clock.sleep(until: end.clockInstant, tolerance: nil)
-            }
+            try await self.awaitTakeover(for: core.key.resource)
             try lease.checkValid()
             core.confirm(.exclusive, token: token, upgrader: lease.handle)
             self.changeInLocalQueue(core)

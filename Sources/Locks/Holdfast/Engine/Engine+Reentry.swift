@@ -14,14 +14,21 @@ extension Engine {
             throw LockError(.deadlock, "\(call.resource) is already held by this owner, and re-entry is disabled")
         }
         if call.mode.isPermit { return nil }
-        try held.checkReentry(as: call.mode)
+        try held.checkReentry(as: call.mode, of: call.resource)
         var turn: Turn?
         let callers = context.callers(of: call.caller ?? .current, under: held)
-        // The closure itself is never excluded from its children, and may await them before it releases a bare lease.
-        let needsTurn = call.options.isScoped || !callers.allSatisfy(context.isClosure)
-        if needsTurn, held.mode != .shared, held.isValid(at: self.now) {
-            turn = try await self.takeTurn(in: held, for: call, by: callers, inside: context.turns(in: held))
-            if turn == nil { return AcquireResult(lease: nil, path: .reentered) }
+        let isOfClosure = callers.allSatisfy(context.isClosure)
+        // The closure may await its children before it releases a bare lease, so that lease keeps none of them out.
+        if call.options.isScoped || !isOfClosure, held.mode != .shared, held.isValid(at: self.now) {
+            let holders = callers.map { Turn.Holder(grant: held.key.id, task: $0) }
+            let enclosing = self.enterTurn(of: holders, or: context.turn(in: held))
+            defer { if turn == nil, let enclosing { self.runLater { await enclosing.leave() } } }
+            guard let lease = try await self.takeTurn(in: held, for: call, inside: enclosing) else {
+                return AcquireResult(lease: nil, path: .reentered)
+            }
+            let holder = call.options.isScoped ? nil : holders[0]
+            turn = Turn(lease, inside: enclosing, isOfClosure: isOfClosure, holder: holder)
+            if let turn, let holder { self.state.withLock { $0.bareTurns[holder, default: []].append(turn) } }
         }
         if let handle = held.addHandle(as: call.mode, at: self.now) {
             return AcquireResult(lease: held, path: .reentered, handle: handle, turn: turn)
@@ -29,43 +36,48 @@ extension Engine {
         if let turn { await self.end(turn) }
         // The enclosing scope has ended before this work and has released the lock.
         guard held.isHeld else { return nil }
-        try held.checkReentry(as: call.mode)
+        try held.checkReentry(as: call.mode, of: call.resource)
         throw self.lossError(of: held)
     }
 
-    /// Waits for a turn inside the innermost turn that the callers have.
-    ///
-    /// - Returns: The turn, or `nil` if another task has it and the call does not wait.
-    private func takeTurn(in held: LeaseCore, for call: AcquireCall, by callers: [TaskID], inside scoped: [Turn])
-        async throws -> Turn?
-    {
-        let holders = callers.map { Turn.Holder(grant: held.key.id, task: $0) }
-        let bare = self.state.withLock { state in holders.flatMap { state.bareTurns[$0] ?? [] } }
-        var enclosing: [Lease] = []
-        for outer in (scoped + bare).sorted(by: { $0.enclosing.count > $1.enclosing.count }) where enclosing.isEmpty {
-            enclosing = outer.addHolds() ?? []
+    /// Enters the innermost turn that the callers have, with or without a closure.
+    private func enterTurn(of holders: [Turn.Holder], or scoped: Turn?) -> Turn? {
+        let bare = self.state.withLock { state in holders.compactMap { state.bareTurns[$0]?.last } }
+        return (bare + [scoped].compactMap(\.self)).max { $0.depth < $1.depth }?.enter()
+    }
+
+    /// Waits for the lock of a turn; returns `nil` if another task has it and the call does not wait.
+    private func takeTurn(in held: LeaseCore, for call: AcquireCall, inside enclosing: Turn?) async throws -> Lease? {
+        // Other children may be inside beside this one, and would wait for each other to leave.
+        if let enclosing, !enclosing.isOfClosure {
+            try enclosing.lease.core.checkReentry(as: call.mode, of: call.resource)
         }
+        let engine = self.turnEngine()
         var request = call
-        request.resource = try call.resource.appending("reentry-\(held.key.id.reference)-\(enclosing.count + 1)")
+        request.resource = try call.resource.appending("reentry-\(held.key.id.reference)-\(enclosing?.depth ?? 0)")
         request.options = LockOptions(waitLimit: call.options.waitLimit, priority: call.options.priority)
-        let lease: Lease?
+        guard !Task.isCancelled else { return try await self.takeFreeTurn(request, from: engine) }
         do {
-            lease = try await self.turnEngine().acquire(request)
-        } catch {
-            await enclosing.release()
-            guard (error as? LockError)?.code == .timeout else { throw error }
+            return try await engine.acquire(request)
+        } catch let error as LockError where error.code == .timeout {
             throw LockError(
                 .timeout,
                 "\(call.resource) was not free within the wait limit; held by its owner's other task"
             )
         }
-        guard let lease else {
-            await enclosing.release()
-            return nil
+    }
+
+    /// Takes a turn for a cancelled task, whose clean-up may need the lock that its owner has, but must not wait.
+    private func takeFreeTurn(_ call: AcquireCall, from engine: Engine) async throws -> Lease {
+        let request = AcquireCall(resource: call.resource, mode: call.mode, contention: .fail)
+        let limit = self.now.advanced(by: Limits.maximumLease)
+        let lease = await self.call(for: self.identifiers.requestID(), until: limit) {
+            try? await engine.acquire(request)
+        } late: { lease in
+            await lease?.release()
         }
-        let turn = Turn(lease, inside: enclosing, holder: call.options.isScoped ? nil : holders[0])
-        if let holder = turn.holder { self.state.withLock { $0.bareTurns[holder, default: []].append(turn) } }
-        return turn
+        guard let lease = lease ?? nil else { throw CancellationError() }
+        return lease
     }
 
     /// Lets the next task of the owner in.
@@ -77,7 +89,7 @@ extension Engine {
                 state.bareTurns[holder] = others.isEmpty ? nil : others
             }
         }
-        for lease in [turn.lease] + turn.enclosing { await lease.release() }
+        await turn.leave()
     }
 
     /// Returns the engine that keeps the turns, which runs from the first one on as a part of this engine.

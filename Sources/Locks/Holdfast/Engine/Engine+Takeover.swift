@@ -46,6 +46,14 @@ extension Engine {
         }
     }
 
+    /// Waits until the server of a resource has settled, and returns whether that was necessary.
+    @discardableResult
+    func awaitTakeover(for resource: Resource) async throws -> Bool {
+        guard let end = self.endOfTakeover(for: resource) else { return false }
+        try await self.clock.sleep(until: end.clockInstant, tolerance: nil)
+        return true
+    }
+
     // MARK: - Leases
 
     /// Renews all leases now, until the store has answered for each.

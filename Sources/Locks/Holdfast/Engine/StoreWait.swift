@@ -267,6 +267,8 @@ struct StoreWait {
             return false
         }
         self.deadlocks.take()?.end()
+        // The requests behind this one wait for a holder now, and no longer for a store that is down.
+        if self.caller == .task { self.noteQueued() }
         try await self.pause(for: min(self.engine.now.duration(to: end), self.request.lease / 3))
         return true
     }

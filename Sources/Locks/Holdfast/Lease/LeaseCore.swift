@@ -129,12 +129,12 @@ final class LeaseCore: Sendable {
     }
 
     /// Refuses a re-entry in a stronger mode than the lock has.
-    func checkReentry(as mode: LockMode) throws(LockError) {
+    func checkReentry(as mode: LockMode, of resource: Resource) throws(LockError) {
         let held = self.mode
         guard !held.covers(mode) else { return }
         throw LockError(
             .deadlock,
-            "this owner holds \(self.key.resource) as \(held) and would wait for itself to acquire it as \(mode); "
+            "this owner holds \(resource) as \(held) and would wait for itself to acquire it as \(mode); "
                 + "acquire the stronger mode first"
         )
     }

@@ -38,8 +38,8 @@ final class OwnerContext: Sendable {
     /// This context and the enclosing ones, the innermost first.
     private var scopes: some Sequence<OwnerContext> { sequence(first: self, next: \.outer) }
 
-    /// Returns the turns that the enclosing scopes have in a lock.
-    func turns(in core: LeaseCore) -> [Turn] { self.scopes.filter { $0.core === core }.compactMap(\.turn) }
+    /// Returns the innermost turn that a scope has in a lock.
+    func turn(in core: LeaseCore) -> Turn? { self.scopes.first { $0.core === core && $0.turn != nil }?.turn }
 
     /// Returns a task and those that wait for it in other scopes, as far out as the work under a lock.
     func callers(of task: TaskID, under core: LeaseCore) -> [TaskID] {
@@ -72,13 +72,9 @@ final class OwnerContext: Sendable {
 
     /// The references of the grants that the current work holds in any store, the innermost first, and then its turns.
     var holding: [String] {
-        var references: [String] = []
-        var context: OwnerContext? = self
-        while let next = context {
-            let reference = next.core.key.id.reference
-            if next.core.isHeld, !references.contains(reference) { references.append(reference) }
-            context = next.outer
-        }
-        return references + self.scopes.compactMap(\.turn?.reference)
+        var cores: [LeaseCore] = []
+        for scope in self.scopes where !cores.contains(where: { $0 === scope.core }) { cores.append(scope.core) }
+        let turns: [Turn] = self.scopes.compactMap(\.turn)
+        return cores.filter(\.isHeld).map(\.key.id.reference) + turns.prefix(Limits.maximumHolding).map(\.reference)
     }
 }

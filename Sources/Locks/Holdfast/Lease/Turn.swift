@@ -16,19 +16,45 @@ final class Turn: Sendable {
     }
 
     let lease: Lease
-    /// Further holds of the enclosing turns, so that those outlast this one even if their scopes end first.
-    let enclosing: [Lease]
+    /// The reference of its grant, for the detection of deadlocks.
+    let reference: String
+    /// The turn inside which this one was taken; it outlasts this one even if its scope ends first.
+    let enclosing: Turn?
+    let depth: Int
+    /// Whether the closure of the lock has taken it, and no child task of that closure.
+    let isOfClosure: Bool
     let holder: Holder?
+    /// Its own re-entry and the turns inside it.
+    private let users = Mutex(1)
 
-    init(_ lease: Lease, inside enclosing: [Lease], holder: Holder?) {
+    init(_ lease: Lease, inside enclosing: Turn?, isOfClosure: Bool, holder: Holder?) {
         self.lease = lease
+        self.reference = lease.core.key.id.reference
         self.enclosing = enclosing
+        self.depth = (enclosing?.depth ?? 0) + 1
+        self.isOfClosure = isOfClosure && enclosing?.isOfClosure != false
         self.holder = holder
     }
 
-    /// The reference of its grant, for the detection of deadlocks.
-    var reference: String { self.lease.core.key.id.reference }
+    /// Keeps the innermost turn that has not ended, of this one and the enclosing ones, until ``leave()``.
+    func enter() -> Turn? {
+        sequence(first: self, next: \.enclosing).first { turn in
+            turn.users.withLock { users in
+                if users > 0 { users += 1 }
+                return users > 0
+            }
+        }
+    }
 
-    /// Returns further holds of this turn and the enclosing ones; `nil` if it has ended.
-    func addHolds() -> [Lease]? { try? ([self.lease] + self.enclosing).map { try $0.addHold() } }
+    /// Releases the turns that have no user left.
+    func leave() async {
+        for turn in sequence(first: self, next: \.enclosing) {
+            let isUsed = turn.users.withLock { users in
+                users -= 1
+                return users > 0
+            }
+            if isUsed { return }
+            await turn.lease.release()
+        }
+    }
 }

@@ -73,6 +73,16 @@ struct CompletionRecord: Sendable {
         return isSet
     }
 
+    /// Returns whether the work is completed, for the caller that will do it otherwise.
+    ///
+    /// In a cluster the record can be on another server than the lock, and be missing there until it is written again.
+    func isSetAfterTakeover() async throws -> Bool {
+        while try await !self.isSet(waitingAtMost: nil) {
+            guard try await self.engine.awaitTakeover(for: self.resource) else { return false }
+        }
+        return true
+    }
+
     /// Records that the work is completed, even if the task is cancelled or the service has stopped.
     ///
     /// Takes one round trip, and can be repeated.

@@ -55,7 +55,7 @@ extension LockService {
         do {
             return try await self.excludingOthers(from: resource, options: options) { lease in
                 // Another may have done it while this one waited.
-                if try await completion.isSet(waitingAtMost: nil) {
+                if try await completion.isSetAfterTakeover() {
                     recorded.withLock { $0 = .some(nil) }
                     return nil
                 }

@@ -343,13 +343,19 @@ public final class RedisLockStore: LockStore {
     ///
     /// - Parameter grant: The grant.
     /// - Returns: Whether the lock was released or already lost; `unknown` if a reply was lost, and the lock has
-    ///   passed on since.
+    ///   passed on too often since.
     /// - Throws: ``LockError``; the lease then expires by itself unless the release took effect.
     public func release(_ grant: GrantKey) async throws -> ReleaseReply {
         let replacements = self.replacements.count.load(ordering: .relaxed)
         var reply = try await self.releaseAndHandOver(grant)
         // A server that has taken over knows neither the lock nor its release, and may have granted it to another.
         if reply == .unknown, self.replacements.count.load(ordering: .relaxed) != replacements { reply = .alreadyLost }
+        // A master that is cut off may be the only one that has ever known the lock.
+        if reply == .released, !self.isAlone {
+            do { try await self.client.confirmMaster(of: "the release", asOf: .lastPoll) } catch {
+                reply = .alreadyLost
+            }
+        }
         if self.repeated.withLock({ $0.remove(grant.id) }) != nil { _ = try? await self.withdraw(grant) }
         return reply
     }

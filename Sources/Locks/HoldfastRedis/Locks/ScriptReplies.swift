@@ -120,7 +120,7 @@ package enum ScriptReplies {
         case 1: .released
         // The lock was released before. If the command was sent twice, its first copy did this.
         case 2: isRepeat ? .released : .alreadyLost
-        // The next holder replaces the note of an earlier release.
+        // The server remembers only the last few releases of a lock.
         default: isRepeat ? .unknown : .alreadyLost
         }
     }

@@ -36,12 +36,16 @@ struct PresentMasterTests {
         servers.killSentinel(0)
         replica.pause()
         #expect(try await Self.works(store, holding: held) == [true, true])
+        let unreplicated = Make.request("y")
+        #expect(try await store.acquire(unreplicated).token != nil)
         servers.killSentinel(1)
         #expect(try await Self.works(store, holding: held) == [false, false])
+        #expect(try await store.release(unreplicated.key) == .alreadyLost)
         #expect(try await store.status(of: "x").holders.count == 1)
         servers.killSentinel(2)
         replica.resume()
         try await eventually { try await Self.works(store, holding: held) == [true, true] }
+        #expect(try await store.release(held.key) == .released)
     }
 
     @Test(.row("R11"))

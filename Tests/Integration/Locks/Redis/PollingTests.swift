@@ -25,6 +25,7 @@ struct PollingTests {
         init(port: Int, limit: TimeAmount = .seconds(60)) async throws {
             var configuration = RedisConfiguration(port: port)
             configuration.timeout = .seconds(60)
+            configuration.allowsEviction = true
             self.poller = ReplyPoller(limit: limit, permit: ReplyPoller.Permit())
             self.connection = CommandConnection(
                 try Connector(configuration, loop: MultiThreadedEventLoopGroup.singleton.any()),

@@ -55,11 +55,15 @@ struct ReplacementTests {
         async let reply = store.release(held.key)
         try await eventually { try server.execute("EXISTS", "a") == "0" }
         if meanwhile == "passed on" {
-            try await withLockService(store: RedisLockStore(url: server.calm)) { try await $0.withLock("a") { _ in } }
+            // The server remembers the last few releases of a lock.
+            try await withLockService(store: RedisLockStore(url: server.calm)) { locks in
+                for _ in 0..<50 { try await locks.withLock("a", lockDelay: .seconds(1)) { _ in } }
+            }
         }
         if meanwhile == "restarted" { proxy.leadNewConnections(to: successor.port) }
         proxy.pass()
         proxy.cut()
-        #expect(try await reply == ["free": .released, "passed on": .unknown, "restarted": .alreadyLost][meanwhile])
+        let answer = try await reply
+        #expect(answer == ["free": .released, "passed on": .unknown, "restarted": .alreadyLost][meanwhile])
     }
 }

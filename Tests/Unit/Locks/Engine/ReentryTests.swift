@@ -73,7 +73,7 @@ struct ReentryTests {
         try Bench.run { bench in
             @Sendable func descend(_ depth: Int) async throws {
                 guard depth > 0 else { return }
-                let mode: LockMode = depth % 3 == 1 ? .shared : .exclusive
+                let mode: LockMode = depth < 3 ? .shared : .exclusive
                 try await bench.locks.withLock("a", mode: mode, waitingAtMost: .zero) { _ in
                     try await Self.children(1) { _ in try await descend(depth - 1) }
                 }
@@ -87,6 +87,40 @@ struct ReentryTests {
             }
             #expect(bench.clock.now == start)
             #expect(try await bench.isAllFree())
+        }
+    }
+
+    @Test
+    func `the closure can write inside its own reading, and a child that others may read beside is refused`() throws {
+        try Bench.run { bench in
+            let readAndWrite: @Sendable () async throws -> Void = {
+                try await bench.locks.withLock("a", mode: .shared) { _ in try await bench.locks.withLock("a") { _ in } }
+            }
+            try await bench.locks.withLock("a") { _ in
+                try await readAndWrite()
+                let code = await lockErrorCode { try await Self.children(2) { _ in try await readAndWrite() } }
+                #expect(code == .deadlock)
+                try await bench.locks.withLock("a", waitingAtMost: .seconds(1)) { _ in }
+            }
+        }
+    }
+
+    @Test
+    func `cancelled work re-enters for its clean-up, unless it would have to wait`() throws {
+        try Bench.run { bench in
+            let room = Occupancy()
+            try await bench.locks.withLock("a") { _ in
+                let cleanUp: @Sendable () async throws -> Void = {
+                    withUnsafeCurrentTask { $0?.cancel() }
+                    try await bench.locks.withLock("a") { _ in room.enter() }
+                }
+                try await bench.start(cleanUp).value
+                async let other: Void = bench.locks.withLock("a") { _ in try await bench.sleep(.seconds(2)) }
+                try await bench.sleep(.seconds(1))
+                await #expect(throws: CancellationError.self) { try await bench.start(cleanUp).value }
+                try await other
+            }
+            #expect(room.visits == 1)
         }
     }
 

@@ -77,6 +77,18 @@ struct TakeoverTests {
     }
 
     @Test
+    func `the wait does not count as a part of the outage before it`() throws {
+        try Bench.run { bench in
+            bench.store.cutOff()
+            let callers = (0..<1000).map { _ in bench.start { try await bench.locks.withLock("a") { _ in } } }
+            try await bench.sleep(.seconds(4))
+            bench.store.join()
+            bench.store.tell(.serverReplaced(server: 0))
+            for caller in callers { try await caller.value }
+        }
+    }
+
+    @Test
     func `a lock that has survived is kept, and a cancelled request leaves nothing behind`() throws {
         try Bench.run { bench in
             let held = try await bench.locks.acquire("a")
@@ -112,15 +124,18 @@ struct TakeoverTests {
         }
     }
 
-    @Test
-    func `records of once are written again before another process looks, and last no longer than before`() throws {
+    @Test(arguments: [0, 1])
+    func `records of once are written again before another process looks, and last no longer than before`(shard: Int)
+        throws
+    {
         try self.withTwo { bench, other in
+            other.store.script.withLock { $0.server = { $0.name.hasSuffix("/done") ? shard : 0 } }
             let names = try (0..<600).map { try Resource("message/\($0)") }
             for name in names { try await bench.locks.once(name, keptFor: .seconds(100)) { _ in } }
             _ = try? await bench.locks.once("failed", keptFor: .seconds(100)) { _ in throw CancellationError() }
             try await bench.sleep(.seconds(50))
             for name in names { try await bench.loseSilently(Resource("\(name)/done")) }
-            other.store.tell(.serverReplaced(server: 0))
+            other.store.tell(.serverReplaced(server: shard))
             let repeated = other.start { try await other.locks.once(names[0], keptFor: .seconds(100)) { _ in true } }
             try await bench.sleep(.seconds(1))
             bench.store.cutOff()
