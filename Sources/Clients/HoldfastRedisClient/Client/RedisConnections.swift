@@ -45,8 +45,7 @@ package final class RedisConnections: Sendable {
                 seeds: seeds,
                 channel: channel,
                 tracksKeys: tracksKeys,
-                onChange: { onChange?($0) },
-                onEvent: onEvent
+                handlers: RedisCluster.Handlers(onChange: { onChange?($0) }, onEvent: onEvent)
             )
             self.client = RedisClient(cluster: cluster, configuration: configuration, loop: loop)
             self.servers = .cluster(cluster)

@@ -9,6 +9,14 @@ import Synchronization
 /// The cluster reads the slot map from several nodes at the same time, and uses the one that most of them report; see
 /// ``SlotMapVote``, and "Redirection and resharding" in the Redis Cluster specification.
 package final class RedisCluster: Sendable {
+    /// Who learns of the events of the nodes.
+    struct Handlers: Sendable {
+        /// Called when a master may lack what it has confirmed before.
+        let onChange: @Sendable (MasterChange) -> Void
+        /// Called with messages, and when some may have been lost.
+        let onEvent: @Sendable (Subscription.Event) -> Void
+    }
+
     private struct State {
         var map: SlotMap?
         var nodes: [RedisAddress: RedisMaster] = [:]
@@ -56,23 +64,21 @@ package final class RedisCluster: Sendable {
     ///   - seeds: The nodes to ask first.
     ///   - channel: The channel for messages; see ``Subscription``.
     ///   - tracksKeys: See ``RedisConnections``.
-    ///   - onChange: Called when a master may lack what it has confirmed before.
-    ///   - onEvent: Called with messages, and when some may have been lost.
+    ///   - handlers: Who learns of the events of the nodes.
     /// - Throws: ``LockError`` if a file for TLS cannot be read.
     init(
         _ connector: Connector,
         seeds: [RedisAddress],
         channel: String,
         tracksKeys: Bool,
-        onChange: @escaping @Sendable (MasterChange) -> Void,
-        onEvent: @escaping @Sendable (Subscription.Event) -> Void
+        handlers: Handlers
     ) throws(LockError) {
         self.connector = connector
         self.seeds = seeds
         self.channel = channel
         self.tracksKeys = tracksKeys
-        self.onChange = onChange
-        self.onEvent = onEvent
+        self.onChange = handlers.onChange
+        self.onEvent = handlers.onEvent
         for seed in seeds { _ = try self.node(at: seed) }
     }
 

@@ -50,27 +50,4 @@ extension Engine {
         }
         if let failure { throw failure }
     }
-
-    /// Runs work in the caller's isolation as the owner of leases that the caller releases itself.
-    func within<Result>(_ leases: [Lease], work: () async throws -> Result) async throws -> Result {
-        try await lend { (_: Void) in
-            try await work()
-        } to: { lent in
-            let failure = await self.runAsOwner(of: leases) { try await lent(()) }
-            try self.concludeWork(with: failure, after: self.firstLoss(among: leases))
-        }
-    }
-
-    /// Does the same for work that cannot throw, and so learns of a loss only by its cancellation.
-    func within<Result>(_ leases: [Lease], work: () async -> Result) async -> Result {
-        do {
-            return try await lend { (_: Void) in
-                await work()
-            } to: { lent in
-                _ = await self.runAsOwner(of: leases) { try await lent(()) }
-            }
-        } catch {
-            preconditionFailure("neither the work nor its scope throws")
-        }
-    }
 }

@@ -206,23 +206,4 @@ public final class Lease: Sendable {
     /// Each access returns a new stream. A stream buffers the newest 16 events for a slow reader and ends after the
     /// release.
     public var events: AsyncStream<LeaseEvent> { self.core.events() }
-
-    /// Runs work as the owner of this lease, and cancels it before the lock can pass to another holder.
-    ///
-    /// The work runs in the caller's isolation, and the calling task is not cancelled. Scoped locks of the same resource
-    /// inside the work re-enter the lock. Without this, they would wait for their own owner. Work that releases or
-    /// detaches the lock goes on.
-    ///
-    /// - Parameter work: The work. Its child tasks inherit the owner.
-    /// - Returns: The result of the work.
-    /// - Throws: The error of the work, or ``LockError`` with code ``LockError/Code/lost`` when the lock was lost before
-    ///   the work ended.
-    public func within<Result>(_ work: () async throws -> Result) async throws -> Result {
-        try await self.engine.within([self], work: work)
-    }
-
-    /// Does the same for work that cannot throw; call ``checkValid()`` afterwards to learn of a loss.
-    public func within<Result>(_ work: () async -> Result) async -> Result {
-        await self.engine.within([self], work: work)
-    }
 }

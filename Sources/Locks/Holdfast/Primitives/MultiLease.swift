@@ -24,7 +24,7 @@ public final class MultiLease: Sendable {
 
     /// The leases, one for each resource, in the order in which the caller named the resources.
     public let leases: [Lease]
-    private let engine: Engine
+    let engine: Engine
 
     /// Combines leases.
     ///
@@ -112,21 +112,6 @@ public final class MultiLease: Sendable {
             for (core, key) in zip(cores, keys) { if let key { core.value?.unlisten(key) } }
         }
         return stream
-    }
-
-    /// Runs work as the owner of these leases, and cancels it if one of them is lost; see `Lease.within(_:)`.
-    ///
-    /// - Parameter work: The work. Its child tasks inherit the owner.
-    /// - Returns: The result of the work.
-    /// - Throws: The error of the work, or ``LockError`` with code ``LockError/Code/lost`` when a lock was lost before
-    ///   the work ended.
-    public func within<Result>(_ work: () async throws -> Result) async throws -> Result {
-        try await self.engine.within(self.leases, work: work)
-    }
-
-    /// Does the same for work that cannot throw; call ``checkValid()`` afterwards to learn of a loss.
-    public func within<Result>(_ work: () async -> Result) async -> Result {
-        await self.engine.within(self.leases, work: work)
     }
 }
 
