@@ -131,7 +131,7 @@ package struct Handshake: Sendable {
     private static let hiddenPolicy = LockError(
         .storeRefused,
         """
-        the Redis server does not say whether it evicts keys, and locks with them; let the user run INFO (+info), or \
+        the Redis server does not say whether it evicts keys, and locks with them; permit +info for the user, or \
         make sure that maxmemory-policy is noeviction and add ?eviction=allow to the URL
         """
     )
