@@ -95,7 +95,7 @@ struct ClientLogTests {
             c.create('/locks/n', acl=[ACL(p, Id('world', 'anyone'))])
             """
         )
-        let store = try Fixture.store(server.hosts)
+        let store = try Fixture.store(server.hosts, "&release=background")
         let lines = Cell<[String]>([])
         ZooKeeperLog.observe(upTo: .error) { _, line in lines.value.append(line) }
         defer { ZooKeeperLog.observe(nil) }
