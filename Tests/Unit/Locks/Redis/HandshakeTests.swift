@@ -101,3 +101,46 @@ struct HandshakeTests {
         }
     }
 }
+
+/// Whether one server has all keys.
+@Suite
+struct KeyspaceProbeTests {
+    private typealias Replies = [Result<RedisReply, LockError>]
+
+    /// What servers answer that have the keys for which a closure says so.
+    private static func finding(
+        _ probe: KeyspaceProbe = KeyspaceProbe(prefix: "p:"),
+        script: RedisReply = .null,
+        has: (Int) -> Bool = { _ in true }
+    ) -> KeyspaceProbe.Finding {
+        var encoder = CommandEncoder(ByteBuffer())
+        guard case .command(let write) = probe.commands[0] else { return .unknown }
+        write(&encoder)
+        let parts = String(buffer: encoder.buffer).split(separator: "\r\n")
+        let value = Array(parts[parts.count - 3].utf8)
+        let reads = (0..<probe.commands.count - 2).map {
+            Result<RedisReply, LockError>.success(has($0) ? .string(value) : .null)
+        }
+        return probe.finding([.success(script)] + reads + [.success(.integer(16))])
+    }
+
+    @Test
+    func `keys that one script wrote are all there, or they are on several servers`() {
+        #expect(Self.finding() == .together)
+        #expect(Self.finding { $0 != 5 } == .apart)
+        #expect(Self.finding { $0 == 0 } == .apart)
+    }
+
+    @Test(arguments: [
+        ("CROSSSLOT Keys in request don't hash to the same slot", KeyspaceProbe.Finding.apart),
+        ("MOVED 1 127.0.0.1:1", .apart), ("ERR unsupported command 'EVAL'", .apart), ("NOPERM no", .apart),
+        ("OOM command not allowed", .unknown), ("LOADING", .unknown), ("READONLY", .unknown), ("NOREPLICAS", .unknown),
+    ])
+    func `a refusal says that they are apart, a state that passes says nothing`(
+        line: String,
+        finding: KeyspaceProbe.Finding
+    ) {
+        #expect(Self.finding(script: .error(line)) == finding)
+        #expect(KeyspaceProbe(prefix: "").finding([.failure(LockError(.storeUnavailable, "gone"))]) == .unknown)
+    }
+}
