@@ -170,7 +170,7 @@ MUTANTS = [
     ),
     Mutant(
         "endpoint", "nobody asks where the address leads", "majority",
-        "Clients/HoldfastRedisClient/Connection/ConnectionGroup.swift", "self.check(with: probing)", "", change="left-alone",
+        "Clients/HoldfastRedisClient/Connection/ConnectionGroup.swift", "self.probe(with: connector)", "", change="left-alone",
     ),
     Mutant(
         "refusal", "a refused subscription is tried again after an hour", "sentinel",
