@@ -432,6 +432,7 @@ if kinds.contains("fuzzer") || kinds.contains("fuzz") {
 if kinds.contains("example") {
     example("QuickStart", uses: ["HoldfastSQLiteLocks"])
     example("FencedStorage", uses: ["HoldfastSQLiteLocks"])
+    example("TenantJobs", uses: ["HoldfastKit"], exclude: ["demo.sh"])
     example("WorkerService", uses: ["HoldfastKit"] + telemetry + recorders)
     example("QueueConsumer", uses: ["HoldfastKit"] + redis)
     example("SharedCache", uses: ["HoldfastKit"])

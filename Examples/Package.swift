@@ -31,6 +31,7 @@ let package = Package(
     ],
     targets: [
         example("QuickStart", [locks, sqlite]),
+        example("TenantJobs", [kit], exclude: ["demo.sh"]),
         example(
             "WorkerService",
             [

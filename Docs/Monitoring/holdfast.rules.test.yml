@@ -230,6 +230,16 @@ tests:
       # It fails, and its process is restarted.
       - series: 'holdfast_job_due_timestamp_seconds{job="shop",schedule="restarted",instance="a"}'
         values: '600x14 87000x85'
+      # It is unscheduled after a failure; an earlier replica has gone.
+      - series: 'holdfast_job_due_timestamp_seconds{job="shop",schedule="unscheduled",instance="a"}'
+        values: '600x14 64092211200x85'
+      - series: 'holdfast_job_due_timestamp_seconds{job="shop",schedule="unscheduled",instance="b"}'
+        values: '600x2'
+      # Only one replica has unscheduled it, and it fails on the other.
+      - series: 'holdfast_job_due_timestamp_seconds{job="shop",schedule="kept",instance="a"}'
+        values: '600x2 64092211200x97'
+      - series: 'holdfast_job_due_timestamp_seconds{job="shop",schedule="kept",instance="b"}'
+        values: '600x100'
     promql_expr_test:
       - expr: ALERTS{alertname="HoldfastJobNotRun",alertstate="firing"}
         eval_time: 65m
@@ -242,6 +252,8 @@ tests:
           - labels: '{schedule="gone"}'
             value: 1
           - labels: '{schedule="restarted"}'
+            value: 1
+          - labels: '{schedule="kept"}'
             value: 1
   # HoldfastStoreDown. Server b misses the store in one scrape only.
   - interval: 1m

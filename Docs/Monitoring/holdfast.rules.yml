@@ -103,12 +103,13 @@ groups:
           description: "It renews its lease, but its work may hang. holdfast revoke NAME stops a command; restart a service. Next step: holdfast top --list blockers"
       - alert: HoldfastJobNotRun
         expr: |-
-          max by (job, schedule) (max_over_time(holdfast_job_due_timestamp_seconds[2d])) < time() - 3600
+          max by (job, schedule) (last_over_time(holdfast_job_due_timestamp_seconds[2d])) < time() - 3600
             unless on (schedule) holdfast_job_late_seconds == 0
           or max by (job, schedule) (max_over_time((holdfast_job_due_timestamp_seconds < time())[2d:1m] offset 1h))
             > max by (job, schedule) (
               max_over_time(holdfast_job_last_success_timestamp_seconds[3d]) or 0 * holdfast_job_due_timestamp_seconds)
             unless on (schedule) holdfast_job_late_seconds == 0
+            unless on (job, schedule) (last_over_time(holdfast_job_due_timestamp_seconds[2d]) > 6e10 unless on (job, schedule) holdfast_job_due_timestamp_seconds < 6e10)
         for: 5m
         labels:
           severity: critical

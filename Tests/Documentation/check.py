@@ -12,7 +12,7 @@ Statements become the body of an asynchronous function; a sample with @main, @Te
 Context/Common.swift, and Context/PAGE.swift for one page, declare what samples use without saying where it comes from.
 The pages of Docs/Reference.docc share Context/Reference.swift.
 Each call of a cache that a page names, in a sample or in its text, must exist on the cache that its first sample creates.
-Samples for Vapor are checked against the stand-ins of Tests/Support/Vapor. The page on Vapor must quote its example unchanged.
+Samples for Vapor are checked against the stand-ins of Tests/Support/Vapor. The pages on Vapor and on jobs must quote their examples unchanged.
 """
 
 import concurrent.futures
@@ -38,7 +38,10 @@ IMPORT = re.compile(r"^(?:public )?import (?:struct |class |enum |protocol )?(\w
 SAMPLE = re.compile(r"^```swift *\n(.*?)^```", re.MULTILINE | re.DOTALL)
 STANDS_ALONE = re.compile(r"^(@main|@Test |(public |package |private )?(extension|protocol|actor) )", re.MULTILINE)
 STAND_INS = re.compile(r"^import (FluentPostgresDriver|Queues)$")  # Context/Vapor.swift declares what samples use of these
-QUOTED = {"Vapor": ROOT / "Examples" / "VaporShop" / "Sources" / "VaporShop" / "configure.swift"}
+QUOTED = {
+    "Jobs": ROOT / "Examples" / "Sources" / "TenantJobs" / "main.swift",
+    "Vapor": ROOT / "Examples" / "VaporShop" / "Sources" / "VaporShop" / "configure.swift",
+}
 # A statement that creates a cache, with its closures and its loader, and the name of that cache.
 CREATES_CACHE = re.compile(r"^( *)let (\w+) = try [\w.]*caches\.(?:cache|sharedCache)\(.*\n(?:\1[ }].*\n)*", re.MULTILINE)
 CACHE_CALLS = set(re.findall(r"^func (?:Shared|Loading)?Cache\.(\w+)\(", (ROOT / "Tests/API/HoldfastCache.txt").read_text("utf-8"), re.MULTILINE))

@@ -25,6 +25,11 @@ extension Resource {
     }
 }
 
+extension LockMode {
+    /// The mode of a count-down: more permits than any latch counts, so that it never waits.
+    package static var countDown: LockMode { .permit(of: 10_000) }
+}
+
 extension Holder {
     /// What this holder records, if its lock has the name of a completion record.
     ///
@@ -38,6 +43,8 @@ extension Holder {
 extension OwnerID {
     /// The serial numbers of owners that stand by for an election.
     private static let standbySerials: Range<UInt64> = 1_000_000_000_000_000..<1_001_000_000_000_000
+    /// Those of the parties of a barrier.
+    private static let reportingSerials: Range<UInt64> = 1_001_000_000_000_000..<1_002_000_000_000_000
 
     /// Returns the serial number that marks an owner as a standby.
     package static func standby(serial: UInt64) -> UInt64 {
@@ -46,6 +53,14 @@ extension OwnerID {
 
     /// Whether the owner waits only to take over, so that its wait is no delay.
     package var isStandby: Bool { Self.standbySerials.contains(self.serial) }
+
+    /// Returns the serial number that marks a party of a barrier which reports the end of its work.
+    package static func reportingParty(serial: UInt64) -> UInt64 {
+        Self.reportingSerials.lowerBound + serial % UInt64(Self.reportingSerials.count)
+    }
+
+    /// Whether the owner is a party of a barrier that reports the end of its work; those of Holdfast 0.7 do not.
+    package var isReportingParty: Bool { Self.reportingSerials.contains(self.serial) }
 
     /// Whether the owner runs a scheduled job or waits to, so that its label is the time of the run.
     package var isOfSchedule: Bool { self.label.map { Resource.isTime($0.utf8) } ?? false }

@@ -17,7 +17,7 @@ public protocol RateLimitingStore: LockStore {
     /// - Parameters:
     ///   - permits: The number of permits, 0 to ``RateLimit/capacity``. With 0, the call only reads.
     ///   - resource: The name. All clients that use it share its permits.
-    ///   - limit: The limit, which the store does not keep. All clients that use the name must use the same one.
+    ///   - limit: The limit, which the store does not keep. A `RateLimiter` uses a name for one limit only.
     /// - Returns: The decision.
     /// - Throws: ``LockError``. It is then unknown whether the permits were taken, unless the code of the error states
     ///   that nothing was sent.
@@ -39,12 +39,6 @@ extension LockStore {
     /// - Throws: ``LockError`` with code ``LockError/Code/unsupported`` if it has none.
     package func limitingRates() throws(LockError) -> any RateLimitingStore {
         if let store = self as? any RateLimitingStore, store.limitsRates { return store }
-        throw LockError(
-            .unsupported,
-            """
-            the \(self.capabilities.name) store cannot limit rates; use a lock service on a single Redis server, a Redis \
-            cluster, PostgreSQL, SQLite or memory for the limits
-            """
-        )
+        throw LockError(.unsupported, "the \(self.capabilities.name) store cannot limit rates")
     }
 }

@@ -31,10 +31,13 @@ public struct Resource: Sendable, Hashable, Comparable {
     ///
     /// ASCII names are compared with a single `memcmp`, others byte by byte.
     private let isASCII: Bool
+    /// Why different things can have got this name from their literals; it is no part of the name.
+    package let ambiguity: Ambiguity?
 
     /// Creates a resource from a name that was already validated.
-    private init(checked name: String) {
+    init(checked name: String, ambiguity: Ambiguity? = nil) {
         self.name = name
+        self.ambiguity = ambiguity
         var hasher = Hasher()
         var isASCII = true
         var bytes = name
@@ -137,43 +140,7 @@ public struct Resource: Sendable, Hashable, Comparable {
     public func _rawHashValue(seed: Int) -> Int { self.hash ^ seed }
 }
 
-extension Resource: ExpressibleByStringInterpolation, CustomStringConvertible {
-    /// Creates a resource from a string literal, which is escaped if it is not a valid name.
-    public init(stringLiteral name: String) {
-        if Self.problem(with: name) == nil { self.init(checked: name) } else { self.init(escaping: name) }
-    }
-
-    /// Creates a resource from an interpolated string literal; see ``init(stringLiteral:)``.
-    public init(stringInterpolation: StringInterpolation) { self.init(stringLiteral: stringInterpolation.text) }
-
-    /// The text of an interpolated string literal.
-    public struct StringInterpolation: StringInterpolationProtocol {
-        fileprivate var text = ""
-
-        /// Creates an empty text.
-        public init(literalCapacity: Int, interpolationCount: Int) {
-            self.text.reserveCapacity(literalCapacity + 8 * interpolationCount)
-        }
-
-        /// Appends a literal part.
-        public mutating func appendLiteral(_ literal: String) { self.text += literal }
-
-        /// Appends the description of a value.
-        ///
-        /// - Parameter value: The value.
-        /// - Throws: Nothing at present. The function is marked as throwing so that `try Resource("invoices/\(id)")`
-        ///   compiles without a warning.
-        public mutating func appendInterpolation<Value>(_ value: Value) throws(LockError) { self.text += "\(value)" }
-
-        /// Appends the description of the wrapped value, so that an optional id names the same lock, or `nil`.
-        ///
-        /// - Parameter value: The value.
-        /// - Throws: Nothing at present.
-        public mutating func appendInterpolation<Value>(_ value: Value?) throws(LockError) {
-            self.text += value.map { "\($0)" } ?? "nil"
-        }
-    }
-
+extension Resource: CustomStringConvertible {
     /// The name as text.
     public var description: String { self.name }
 }

@@ -3,7 +3,6 @@
 public import Holdfast
 public import HoldfastCore
 import HoldfastSupport
-import Synchronization
 
 #if canImport(FoundationEssentials)
 public import FoundationEssentials
@@ -21,7 +20,7 @@ extension HoldfastService {
     /// ```
     ///
     /// The guarantees are those of `LockService.runScheduled`. An error of the job is logged, and the schedule goes on.
-    /// At the shutdown a run is cancelled while locks and caches still work, and another process starts it again.
+    /// At the shutdown a run has its grace period; then it is cancelled, and another process starts it again.
     /// The run of a dead process starts again after the configured lease.
     ///
     /// Call it before or after the start. Before it, a store that refuses the job fails the start.
@@ -36,7 +35,7 @@ extension HoldfastService {
     public func schedule(
         _ name: Resource,
         _ schedule: Schedule,
-        missed: MissedRuns = .skip,
+        missed: MissedRuns = .runRecent,
         atMost: Duration? = nil,
         _ work: @escaping @Sendable (ScheduledRun) async throws -> Void
     ) throws(LockError) {
@@ -45,7 +44,7 @@ extension HoldfastService {
 
     /// Runs a job at the times of a schedule, with retries, a grace period or other settings.
     ///
-    /// The same as ``schedule(_:_:missed:atMost:_:)``. The schedule always continues after a failure.
+    /// The same as ``schedule(_:_:missed:atMost:_:)``.
     ///
     /// - Parameters:
     ///   - name: The name of the job, the same in all processes.
@@ -59,12 +58,26 @@ extension HoldfastService {
         options: ScheduleOptions = ScheduleOptions(),
         _ work: @escaping @Sendable (ScheduledRun) async throws -> Void
     ) throws(LockError) {
-        var continuing = options
-        continuing.continuesAfterFailure = true
-        try self.locks.checkNotStopped()
-        try self.jobs.add(self.locks.job(name, every: schedule, options: continuing, work), named: name) { [locks] in
+        try self.jobs.add(self.locks.job(name, every: schedule, options: options, work), named: name) { [locks] in
             try await locks.runUnrecorded(name, for: $0, options: options, work: work)
         }
+    }
+
+    /// Ends a scheduled job for good, with its alarms.
+    ///
+    /// ```swift
+    /// try await holdfast.unschedule("tenants/\(id)/settle")
+    /// ```
+    ///
+    /// Call it in each process that has the job, while the service runs. A run in progress has its grace period, and the
+    /// name can then be scheduled again. The details are those of `LockService.unschedule`.
+    ///
+    /// - Parameter name: The name of the job.
+    /// - Throws: `LockError` if the store fails or the name is that of an election, or `CancellationError`. A job has
+    ///   ended in this process then, and you can call the function again.
+    public func unschedule(_ name: Resource) async throws {
+        try self.jobs.removeSchedule(named: name)
+        try await self.locks.unschedule(name)
     }
 
     /// Runs a scheduled job of this service now and waits for it, for a test.
@@ -138,144 +151,4 @@ extension HoldfastService {
 
     /// Starts the schedules and elections that were held.
     package func releaseJobs() { self.jobs.release() }
-}
-
-/// The schedules, campaigns and change feeds of a service.
-final class ServiceJobs: Sendable {
-    /// Runs a job without its schedule.
-    typealias DirectRun = @Sendable (Date?) async throws -> Void
-
-    private enum Item {
-        case job(BackgroundJob, isOfStart: Bool)
-        /// Work that handles its own errors.
-        case task(@Sendable () async -> Void)
-
-        var isSchedule: Bool { if case .job(let job, _) = self { job.gracePeriod != nil } else { false } }
-    }
-
-    private struct State {
-        var names: Set<Resource> = []
-        var schedules: [Resource: (work: BackgroundWork, run: DirectRun)] = [:]
-        /// The schedules after ``stop()``, whose runs may be in their grace periods.
-        var stopping: [BackgroundWork] = []
-        var feeds: [any ChangeFeed] = []
-        var gracePeriod = Duration.zero
-        /// The work of the jobs that were added before the start; `nil` after the end.
-        var starting: [BackgroundWork]? = []
-        /// The jobs that wait for ``release()``; `nil` if new ones begin at once.
-        var held: [BackgroundJob]?
-        var hasBegun = false
-        var hasEnded = false
-    }
-
-    private let state = Mutex(State())
-    private let added = AsyncStream.makeStream(of: Item.self)
-
-    /// Whether each job that was added before the start has had an answer or an outage.
-    var haveTried: Bool { self.state.withLock { $0.starting?.allSatisfy(\.hasTried) ?? true } }
-    /// Whether ``run(endingIf:)`` has returned.
-    var hasEnded: Bool { self.state.withLock { $0.hasEnded } }
-    /// The longest grace period of a schedule.
-    var gracePeriod: Duration { self.state.withLock { $0.gracePeriod } }
-    var feeds: [any ChangeFeed] { self.state.withLock { $0.feeds } }
-    var holdsAny: Bool { self.state.withLock { $0.held?.isEmpty == false } }
-
-    func note(_ feed: any ChangeFeed) { self.state.withLock { $0.feeds.append(feed) } }
-
-    func add(_ job: BackgroundJob, named name: Resource, directRun: DirectRun? = nil) throws(LockError) {
-        try self.state.withLock { state throws(LockError) in
-            guard state.starting != nil else { throw Self.stopped }
-            guard state.names.insert(name).inserted else {
-                throw LockError(.invalidArgument, "the service already has a schedule or an election named \(name)")
-            }
-            if let directRun { state.schedules[name] = (job.work, directRun) }
-            state.gracePeriod = max(state.gracePeriod, job.gracePeriod ?? .zero)
-            if state.held == nil { self.begin(job, in: &state) } else { state.held?.append(job) }
-        }
-    }
-
-    private func begin(_ job: BackgroundJob, in state: inout State) {
-        if state.hasBegun { job.work.skipStart() } else { state.starting?.append(job.work) }
-        self.added.continuation.yield(.job(job, isOfStart: !state.hasBegun))
-    }
-
-    func hold() { self.state.withLock { $0.held = $0.held ?? [] } }
-
-    func release() {
-        self.state.withLock { state in
-            for job in exchange(&state.held, with: nil) ?? [] { self.begin(job, in: &state) }
-        }
-    }
-
-    func add(_ task: @escaping @Sendable () async -> Void) throws(LockError) {
-        if case .terminated = self.added.continuation.yield(.task(task)) { throw Self.stopped }
-    }
-
-    func directRun(of name: Resource) throws(LockError) -> DirectRun {
-        try self.state.withLock { state throws(LockError) in
-            guard state.starting != nil else { throw Self.stopped }
-            if let run = state.schedules[name]?.run { return run }
-            throw LockError(.invalidArgument, "the service has no schedule named \(name)")
-        }
-    }
-
-    private static var stopped: LockError { LockError(.notRunning, "the HoldfastService was shut down") }
-
-    /// Notes the start of the service, after which no refusal of a new job ends it.
-    func begin() { self.state.withLock { $0.hasBegun = true } }
-
-    /// Stops all jobs, and refuses new ones.
-    func stop() {
-        let schedules = self.state.withLock { state in
-            state.starting = nil
-            state.held = nil
-            state.feeds = []
-            state.stopping += state.schedules.values.map(\.work)
-            return exchange(&state.schedules, with: [:])
-        }
-        for name in schedules.keys.sorted() { schedules[name]?.work.stop(withService: true) }
-        self.added.continuation.finish()
-    }
-
-    /// Cancels the runs that are in their grace periods.
-    func endGracePeriods() {
-        for work in self.state.withLock({ exchange(&$0.stopping, with: []) }) { work.stop(withService: true) }
-    }
-
-    /// Runs the jobs until ``stop()``.
-    ///
-    /// - Parameter endsService: Gets the error of a job that was added before the start, and that the store refuses.
-    ///   If that does not end the service, the job waits it out.
-    func run(endingIf endsService: @escaping @Sendable (any Error) -> Bool) async {
-        await withTaskGroup(of: Bool.self) { group in
-            // Each task returns whether it is a schedule, which ends by itself.
-            var schedules = 0
-            for await item in self.added.stream where self.state.withLock({ $0.starting != nil }) {
-                if item.isSchedule { schedules += 1 }
-                group.addTask {
-                    await Self.run(item, endingIf: endsService)
-                    return item.isSchedule
-                }
-            }
-            // A run in its grace period still needs the feeds of its caches.
-            while schedules > 0, self.gracePeriod > .zero, let isSchedule = await group.next() {
-                if isSchedule { schedules -= 1 }
-            }
-            group.cancelAll()
-        }
-        self.state.withLock { $0.hasEnded = true }
-    }
-
-    private static func run(_ item: Item, endingIf endsService: (any Error) -> Bool) async {
-        switch item {
-        case .task(let work): await work()
-        case .job(let job, let isOfStart):
-            do { try await job.run() } catch {
-                guard !Task.isCancelled else { return }
-                guard isOfStart, !job.work.hasStarted, !endsService(error) else { return job.reportEnd(error) }
-                job.work.skipStart()
-                await Self.run(.job(job, isOfStart: false), endingIf: endsService)
-            }
-        }
-    }
 }

@@ -44,9 +44,9 @@ public final class HoldfastService: Sendable {
     public let caches: CacheService
     /// The lock service of ``caches``.
     private let cacheLocks: LockService
-    /// Whether the tier is in a store of its own, whose refusal the locks do not find.
-    private let hasSecondStore: Bool
-    let jobs = ServiceJobs()
+    /// The store of the tier, if it is not that of the locks, which then do not find its refusal.
+    private let secondStore: SecondStore?
+    let jobs: ServiceJobs
     private let stopRequest = Wakeup()
     private let state = Mutex(State())
 
@@ -71,15 +71,17 @@ public final class HoldfastService: Sendable {
         locks: LockService,
         caches: CacheService,
         cacheLocks: LockService,
-        hasSecondStore: Bool = false,
+        secondLocks: LockService? = nil,
         logsFailures: Bool = true
     ) {
-        self.hasSecondStore = hasSecondStore
+        self.secondStore = secondLocks.map { SecondStore($0, of: locks) }
+        self.jobs = ServiceJobs(schedules: locks.schedules)
         self.locks = locks
         self.caches = caches
         self.cacheLocks = cacheLocks
         caches.state.withLock { $0.otherLocks = locks }
         locks.logFailures(logsFailures ? .all : .off)
+        secondLocks?.logFailures(logsFailures ? .all : .off)
         caches.logsFailures.store(logsFailures && caches.observer?.logSink == nil, ordering: .relaxed)
     }
 
@@ -118,7 +120,7 @@ public final class HoldfastService: Sendable {
 
     /// Stops the service, and waits until it has stopped, even if the current task is cancelled.
     ///
-    /// First a run in progress has its grace period. Then schedules and elections are cancelled, and have at least half of
+    /// First each run in progress has its grace period, also one of `runScheduled`. Then schedules and elections are cancelled, and have at least half of
     /// ``CacheServiceConfiguration/drainTimeout`` to end and to record that. Then loads, writes, removals and messages of
     /// the caches have that whole timeout. Then the locks stop, which cancels work that still holds one. What is
     /// cancelled has one more second to end and to release its locks. Call the function any number of times.
@@ -211,7 +213,7 @@ public final class HoldfastService: Sendable {
 
     /// Reads from the tier of a second URL, and returns the error unless it is an outage.
     private func refusalOfSecondStore() async -> LockError? {
-        guard self.hasSecondStore, !self.hasEnded, self.state.withLock({ !$0.hasStarted }) else { return nil }
+        guard self.secondStore != nil, !self.hasEnded, self.state.withLock({ !$0.hasStarted }) else { return nil }
         do {
             try await self.caches.sharedTier?.checkAccess()
             return nil
@@ -234,6 +236,7 @@ public final class HoldfastService: Sendable {
         if self.locks !== self.cacheLocks {
             parts.append { try? await self.locks.runUntilStopped { _ in !self.state.withLock { $0.hasStarted } } }
         }
+        if let secondStore = self.secondStore { parts.append(secondStore.run) }
         let cachesStopped = Wakeup()
         await withDiscardingTaskGroup { group in
             for part in parts { group.addTask { await self.run(part) } }
@@ -249,6 +252,7 @@ public final class HoldfastService: Sendable {
             let checks = [self.locks, self.cacheLocks].map { $0.releaseCheck() }
             self.locks.stop()
             self.cacheLocks.stop()
+            self.secondStore?.stop()
             await self.waitBriefly {
                 self.state.withLock { $0.endedParts == parts.count } && checks.allSatisfy { $0() }
             }
@@ -263,10 +267,11 @@ public final class HoldfastService: Sendable {
         if self.testClock?.advancesByItself == false {
             // The time of a grace period may never pass.
             await self.waitBriefly { self.jobs.hasEnded }
-            self.jobs.endGracePeriods()
+            self.locks.schedules.endGracePeriods()
         }
         // With the defaults, the whole shutdown thus stays below the 30 s that Kubernetes gives it.
-        await self.waitBriefly(for: max(drainTimeout, self.jobs.gracePeriod + drainTimeout / 2)) { self.jobs.hasEnded }
+        let limit = max(drainTimeout, self.locks.schedules.longestGracePeriod + drainTimeout / 2)
+        await self.waitBriefly(for: limit) { self.jobs.hasEnded }
     }
 
     private func drainCaches(until stopped: Wakeup) async {

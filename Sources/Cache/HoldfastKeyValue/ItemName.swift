@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastCore
 import HoldfastSupport
 
 /// The name of an item: `NAMESPACE.e.KEY`, `NAMESPACE.marks` or `NAMESPACE.tags`.

@@ -15,7 +15,8 @@ package struct ServiceParts {
     let cacheLockStore: (any LockStore)?
     private(set) var tier: (any CacheTier)?
     private(set) var bus: (any CacheBus)?
-    private(set) var hasSecondStore = false
+    /// The store of a second URL, as a store of locks.
+    private(set) var secondStore: (any LockStore)?
     var clock: any LeaseClock = ContinuousClock()
 
     package init(
@@ -40,7 +41,7 @@ package struct ServiceParts {
     package mutating func keepCaches(in other: ServiceParts) {
         self.tier = other.tier
         self.bus = other.bus
-        self.hasSecondStore = true
+        self.secondStore = other.store
     }
 }
 
@@ -73,7 +74,7 @@ extension HoldfastService {
             locks: locks,
             caches: caches,
             cacheLocks: cacheLocks,
-            hasSecondStore: parts.hasSecondStore,
+            secondLocks: try parts.secondStore.map { try LockService(store: $0, configuration: configuration.locks) },
             logsFailures: configuration.logsFailures
         )
     }

@@ -30,6 +30,9 @@ public final class LockService: Sendable {
     let engine: Engine
     /// The observer, if it wants the events of scheduled jobs.
     let jobObserver: (any JobObserver)?
+    /// The schedules that run on this service.
+    package let schedules = RunningSchedules()
+    let secondStore = Mutex<SecondStore?>(nil)
 
     /// Creates a service.
     ///

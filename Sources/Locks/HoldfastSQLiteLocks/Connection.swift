@@ -17,6 +17,8 @@ final class Connection: Sendable {
         var work: @Sendable (LockTransaction) throws -> @Sendable () -> Void
         /// Receives the error if the command fails.
         var fail: @Sendable (LockError) -> Void
+        /// Whether the commit has to be on the disk before the command returns.
+        var isDurable = false
     }
 
     /// An item of the command queue.
@@ -149,6 +151,10 @@ final class Connection: Sendable {
     private func transact(_ jobs: [Job]) throws -> ([@Sendable () -> Void], [LockTransaction.Addressed]) {
         let open = try self.opened()
         let database = open.database
+        let isDurable = jobs.contains(where: \.isDurable)
+        if isDurable { try database.runOnce("PRAGMA synchronous=FULL") }
+        // If that fails, later commits only take longer.
+        defer { if isDurable { try? database.runOnce("PRAGMA synchronous=NORMAL") } }
         try database.run("BEGIN IMMEDIATE")
         do {
             let transaction = LockTransaction(
@@ -248,7 +254,7 @@ final class Connection: Sendable {
         let file = StorePath.identity(of: path)
         let clock = try BootClock(of: self.host)
         let boot = try BootGuard(database: path)
-        let database = try Schema.open(path, bootID: clock.bootID, busyTimeout: self.busyTimeout, boot: boot)
+        let database = try Schema.open(path, clock: clock, busyTimeout: self.busyTimeout, boot: boot)
         // The file was replaced while it was opened.
         guard StorePath.identity(of: path) == file else { return try self.open() }
         let open = Open(

@@ -11,7 +11,7 @@ extension SQLiteLockStore: JobStore {
     }
 
     package func write(_ job: StoredJob, under grant: GrantKey, keptFor retention: Duration) async throws -> Bool {
-        try await self.perform { try $0.write(job, under: grant, keptFor: retention) }
+        try await self.perform(isDurable: true) { try $0.write(job, under: grant, keptFor: retention) }
     }
 
     package func jobs() async throws -> [Resource: StoredJob] { try await self.perform { try $0.jobs() } }

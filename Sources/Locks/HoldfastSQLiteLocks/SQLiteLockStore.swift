@@ -307,6 +307,7 @@ public final class SQLiteLockStore: LockStore, DetachableStore {
     func perform<Reply: Sendable>(
         on queue: CommandQueue<Connection.Command>? = nil,
         isShort: Bool = false,
+        isDurable: Bool = false,
         _ body: @escaping @Sendable (LockTransaction) throws -> Reply
     ) async throws -> Reply {
         try await withCheckedThrowingContinuation { continuation in
@@ -315,7 +316,8 @@ public final class SQLiteLockStore: LockStore, DetachableStore {
                     let reply = try body(transaction)
                     return { continuation.resume(returning: reply) }
                 },
-                fail: { continuation.resume(throwing: $0) }
+                fail: { continuation.resume(throwing: $0) },
+                isDurable: isDurable
             )
             (queue ?? self.commands).submit(.job(job), isShort: isShort)
         }

@@ -27,20 +27,20 @@ enum Schema {
     /// It is 8 MiB, so that about 2000 commits share the cost of one `fsync`.
     static let checkpointPages = 8000
 
-    /// Opens the file, creates missing tables, and removes the entries of another boot.
+    /// Opens the file, creates missing tables, and removes the locks of another boot.
     ///
     /// Several processes can call it at the same time.
     ///
     /// - Parameters:
     ///   - path: The file, which must exist.
-    ///   - bootID: The ID of the current boot.
+    ///   - clock: The clock of the current boot.
     ///   - busyTimeout: The limit for waiting until other processes unlock the file.
     ///   - boot: The guard that marks the file as in use.
     /// - Returns: The open database.
     /// - Throws: `LockError`, or an error of the database.
     static func open(
         _ path: String,
-        bootID: String,
+        clock: BootClock,
         busyTimeout: BusyTimeout,
         boot: BootGuard
     ) throws -> SQLiteDatabase {
@@ -53,7 +53,7 @@ enum Schema {
         database.copyLog(atPages: Self.checkpointPages)
         try database.run("PRAGMA trusted_schema=OFF")
         var attempt = 0
-        while try !Self.check(database, bootID: bootID, path: path, boot: boot) {
+        while try !Self.check(database, clock: clock, path: path, boot: boot) {
             guard busyTimeout.shouldRetry(after: attempt) else {
                 throw LockError(
                     .storeRefused,
@@ -81,24 +81,27 @@ enum Schema {
     ///
     /// - Returns: Whether the file is ready. If not, processes of another boot use it, or another process is just
     ///   preparing it.
-    private static func check(_ database: SQLiteDatabase, bootID: String, path: String, boot: BootGuard) throws -> Bool
+    private static func check(_ database: SQLiteDatabase, clock: BootClock, path: String, boot: BootGuard) throws
+        -> Bool
     {
+        let bootID = clock.bootID
         if try Self.isCurrent(database, bootID: bootID, path: path) {
             // The second check is reliable, because no other process can remove the entries after `share()`.
             return try boot.share() && Self.isCurrent(database, bootID: bootID, path: path)
         }
         let isNew = try database.integer("PRAGMA user_version") == 0
         guard isNew || boot.claim() else { return false }
-        try Self.makeCurrent(database, bootID: bootID, path: path)
+        try Self.makeCurrent(database, clock: clock, path: path)
         return try boot.share() && Self.isCurrent(database, bootID: bootID, path: path)
     }
 
-    private static func makeCurrent(_ database: SQLiteDatabase, bootID: String, path: String) throws {
+    private static func makeCurrent(_ database: SQLiteDatabase, clock: BootClock, path: String) throws {
+        let bootID = clock.bootID
         try database.transaction {
             if try Self.isCurrent(database, bootID: bootID, path: path) { return }
             switch try database.integer("PRAGMA user_version") ?? 0 {
             case 0: try Self.create(database, bootID: bootID, path: path)
-            case Self.version: try Self.voidOtherBoot(database, bootID: bootID)
+            case Self.version: try Self.voidOtherBoot(database, clock: clock)
             default: try Self.replaceOlder(database, bootID: bootID, path: path)
             }
         }
@@ -186,12 +189,27 @@ enum Schema {
         try database.run("PRAGMA user_version=\(Self.version)")
     }
 
-    /// Removes all entries of another boot, whose processes have ended and whose times are no longer valid.
-    private static func voidOtherBoot(_ database: SQLiteDatabase, bootID: String) throws {
-        for table in ["grants", "waiters", "rests", "ended"] { try database.run("DELETE FROM \(table)") }
+    /// Removes the locks of another boot, whose processes have ended and whose times are no longer valid.
+    ///
+    /// The records of `once` and the count-downs of latches stay for the rest of their time. The token of a grant is the
+    /// time of day at which it was made, so it tells their age.
+    private static func voidOtherBoot(_ database: SQLiteDatabase, clock: BootClock) throws {
+        for table in ["waiters", "rests", "ended"] { try database.run("DELETE FROM \(table)") }
+        let age = "max(0, ?1 - token) * 1000"
+        try database.run(
+            """
+            DELETE FROM grants WHERE namespace <> '' OR \(age) >= expires - since
+                OR NOT (label IS 'done' AND resource GLOB '*/done' OR mode = ?2)
+            """,
+            binding: [WallClock.microseconds, LockMode.countDown.description]
+        )
+        try database.run(
+            "UPDATE grants SET since = ?2 - \(age), expires = ?2 - \(age) + expires - since",
+            binding: [WallClock.microseconds, clock.now.nanoseconds]
+        )
         try database.run(
             "UPDATE meta SET boot = ?, token = max(token + ?, ?)",
-            binding: [bootID, Self.bootGap, WallClock.microseconds]
+            binding: [clock.bootID, Self.bootGap, WallClock.microseconds]
         )
     }
 

@@ -32,7 +32,7 @@ package enum PrimitivesContract {
         _ prefix: String,
         _ makeStore: @escaping @Sendable () throws -> any LockStore
     ) async throws {
-        let latch = try Resource("\(prefix)latch")
+        let latch = Resource("\(prefix)latch")
         try await withLockService(store: try makeStore()) { first in
             // What needs other modes is for stores that have them.
             let isFull = first.capabilities.modes.isSuperset(of: [.shared, .permit])
@@ -83,11 +83,15 @@ package enum PrimitivesContract {
     }
 
     private static func checkSemaphore(under prefix: String, first: LockService, second: LockService) async throws {
-        let slots = try Resource("\(prefix)slots")
+        let slots = Resource("\(prefix)slots")
         let visitors = Visitors()
         try await withThrowingTaskGroup(of: Void.self) { group in
             for number in 0..<12 {
-                let semaphore = try Semaphore(slots, permits: 2, on: number.isMultiple(of: 2) ? first : second)
+                let semaphore = try DistributedSemaphore(
+                    slots,
+                    permits: 2,
+                    on: number.isMultiple(of: 2) ? first : second
+                )
                 group.addTask { try await semaphore.withPermit { _ in try await visitors.visit() } }
             }
             try await group.waitForAll()
@@ -96,7 +100,7 @@ package enum PrimitivesContract {
     }
 
     private static func checkElection(under prefix: String, first: LockService, second: LockService) async throws {
-        let election = try Resource("\(prefix)election")
+        let election = Resource("\(prefix)election")
         try await withThrowingTaskGroup(of: Void.self) { tasks in
             for (index, locks) in [first, second].enumerated() {
                 tasks.addTask {
@@ -113,8 +117,8 @@ package enum PrimitivesContract {
     }
 
     private static func checkGroups(under prefix: String, first: LockService, second: LockService) async throws {
-        let group = try Resource("\(prefix)group")
-        let barrier = try Resource("\(prefix)barrier")
+        let group = Resource("\(prefix)group")
+        let barrier = Resource("\(prefix)barrier")
         try await withThrowingTaskGroup(of: Void.self) { tasks in
             for (index, locks) in [first, second].enumerated() {
                 tasks.addTask {
@@ -129,5 +133,17 @@ package enum PrimitivesContract {
             }
             try await tasks.waitForAll()
         }
+
+        struct Broken: Error {}
+        async let survivor = lockErrorCode {
+            try await Barrier(barrier, parties: 2, on: first).withBarrier(waitingAtMost: .seconds(20)) { _ in }
+        }
+        await #expect(throws: Broken.self) {
+            try await Barrier(barrier, parties: 2, on: second).withBarrier(waitingAtMost: .seconds(20)) { _ in
+                throw Broken()
+            }
+        }
+        let code = await survivor
+        #expect(code == .lost)
     }
 }

@@ -37,6 +37,8 @@ package final class ScriptedStore: ConnectingStore, JobStore {
         package var beforeJobWrite: (@Sendable () throws -> Void)?
         /// Whether the store keeps records of schedules.
         package var keepsJobs = true
+        /// Whether the store claims to be a server.
+        package var isOnNetwork = false
         /// The clock of the store.
         package var timeOfDay: (@Sendable () -> Duration)?
         /// Returns the shard of a resource.
@@ -95,6 +97,7 @@ package final class ScriptedStore: ConnectingStore, JobStore {
                 showsWaits: true
             )
         }
+        if script.isOnNetwork { capabilities.scope = .network }
         capabilities.handsOver = script.keepsOrder
         capabilities.sessionLease = script.sessionLease
         capabilities.longestSessionLease = script.longestSessionLease

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastCore
+
 /// Functions for parts of store URLs.
 package enum URLText {
     /// Removes what `.env` files, editors and other tools can leave around a URL.

@@ -205,13 +205,15 @@ extension AlertRule {
         // The first condition holds even if no process is left. A restart moves the due time on, so the second one
         // remembers the times that were seen to be due, and compares them with the last success.
         // Only the record tells of a run within its own limit, and of a pause after a failure.
+        // An unscheduled job is due in the year 4001.
         rule.query = """
-            max by (job, schedule) (max_over_time(\(due)[2d])) < time() - 3600
+            max by (job, schedule) (last_over_time(\(due)[2d])) < time() - 3600
               unless on (schedule) holdfast_job_late_seconds == 0
             or max by (job, schedule) (max_over_time((\(due) < time())[2d:1m] offset 1h))
               > max by (job, schedule) (
                 max_over_time(\(success)[3d]) or 0 * \(due))
               unless on (schedule) holdfast_job_late_seconds == 0
+              unless on (job, schedule) (last_over_time(\(due)[2d]) > 6e10 unless on (job, schedule) \(due) < 6e10)
             """
         return rule.says(
             "The scheduled job {schedule} has not succeeded within an hour of its time.",

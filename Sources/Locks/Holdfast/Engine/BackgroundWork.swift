@@ -24,6 +24,7 @@ package final class BackgroundWork: Sendable {
         var isStopping = false
         /// Whether a shutdown is in progress whose deadline is the end of the lock service.
         var stopsWithService = false
+        var isUnscheduled = false
     }
 
     /// Woken by ``stop(withService:)``.
@@ -41,7 +42,9 @@ package final class BackgroundWork: Sendable {
     ///   - engine: The engine.
     ///   - hasStarted: Whether the store has already answered.
     init(_ kind: String, of resource: Resource, in engine: Engine, hasStarted: Bool = false) {
-        (self.kind, self.resource, self.engine) = (kind, resource, engine)
+        self.kind = kind
+        self.resource = resource
+        self.engine = engine
         self.state = Mutex(State(hasStarted: hasStarted))
     }
 
@@ -70,10 +73,22 @@ package final class BackgroundWork: Sendable {
     package func stop(withService: Bool) {
         self.state.withLock { state in
             state.isStopping = true
-            state.stopsWithService = withService
+            state.stopsWithService = state.stopsWithService || withService
         }
         self.stopRequest.wake(.stopped)
     }
+
+    /// Whether the work was asked to stop for good.
+    package var isUnscheduled: Bool { self.state.withLock { $0.isUnscheduled } }
+
+    /// Asks a schedule to stop for good; a run in progress has its grace period, however often that is asked.
+    package func unschedule() {
+        self.state.withLock { $0.isUnscheduled = true }
+        self.stop(withService: false)
+    }
+
+    /// Cancels a run that is in its grace period.
+    func endGracePeriod() { self.stopRequest.wake(.finished) }
 
     /// Makes the work wait out a lasting refusal from the beginning.
     package func skipStart() { self.state.withLock { $0.hasStarted = true } }
@@ -172,8 +187,6 @@ package final class BackgroundWork: Sendable {
 package struct BackgroundJob: Sendable {
     /// Its errors of the store.
     package let work: BackgroundWork
-    /// How long it goes on after ``BackgroundWork/stop(withService:)``; `nil` if only cancellation ends it.
-    package var gracePeriod: Duration?
     /// Runs it until the task is cancelled.
     package let run: @Sendable () async throws -> Void
 

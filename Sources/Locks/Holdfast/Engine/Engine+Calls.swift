@@ -174,14 +174,19 @@ extension LockService {
     package func runUncancelled<Result: Sendable>(_ work: @escaping @Sendable () async -> Result) async -> Result? {
         let limit = self.engine.now.advanced(by: Limits.maximumLease)
         return await self.engine.call(for: self.engine.identifiers.requestID(), until: limit) {
-            // The work must not delay renewals.
-            await withTaskExecutorPreference(globalConcurrentExecutor) { await work() }
+            await self.besideRenewals(work)
         } late: { _ in
         }
     }
 
     /// Begins work in a task of the service, which cancels it when it stops; does nothing unless the service runs.
     package func runInBackground(_ work: @escaping @Sendable () async -> Void) {
-        self.engine.runLater { await withTaskExecutorPreference(globalConcurrentExecutor) { await work() } }
+        self.engine.runLater { await self.besideRenewals(work) }
+    }
+
+    /// Runs work where it delays no renewal; a simulation has one executor for everything.
+    private func besideRenewals<Result: Sendable>(_ work: @Sendable () async -> Result) async -> Result {
+        guard self.engine.renewalExecutor != nil else { return await work() }
+        return await withTaskExecutorPreference(globalConcurrentExecutor) { await work() }
     }
 }

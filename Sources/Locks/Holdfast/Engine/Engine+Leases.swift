@@ -163,15 +163,13 @@ extension Engine {
 
     /// Checks that the locks of the store can outlive this process.
     ///
-    /// - Parameter consequence: The end of the message.
     /// - Throws: ``LockError`` with code ``LockError/Code/unsupported``.
-    func checkDetaching(for consequence: String = "it cannot be passed on or kept after the process ends")
-        throws(LockError)
-    {
+    func checkDetaching() throws(LockError) {
         guard self.capabilities.sessionLease == nil else {
             throw LockError(
                 .unsupported,
-                "a lock in the \(self.capabilities.name) store ends with the process that took it, so \(consequence)"
+                "a lock in the \(self.capabilities.name) store ends with the process that took it, "
+                    + "so it cannot be passed on or kept after the process ends"
             )
         }
     }

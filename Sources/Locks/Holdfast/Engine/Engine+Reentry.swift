@@ -54,7 +54,7 @@ extension Engine {
         }
         let engine = self.turnEngine()
         var request = call
-        request.resource = try call.resource.appending("reentry-\(held.key.id.reference)-\(enclosing?.depth ?? 0)")
+        request.resource = call.resource.appending("reentry-\(held.key.id.reference)-\(enclosing?.depth ?? 0)")
         request.options = LockOptions(waitLimit: call.options.waitLimit, priority: call.options.priority)
         guard !Task.isCancelled else { return try await self.takeFreeTurn(request, from: engine) }
         do {

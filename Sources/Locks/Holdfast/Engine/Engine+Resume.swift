@@ -67,7 +67,7 @@ extension Engine {
         // A renewed lock has at least two thirds of its lease left, so it outlasts the claim.
         let lease = max(min(grant.lease / 2, Self.longestClaim), self.capabilities.minimumLease)
         let call = AcquireCall(
-            resource: try grant.resource.appending("resumed-\(grant.id.reference)"),
+            resource: grant.resource.appending("resumed-\(grant.id.reference)"),
             options: LockOptions(waitLimit: lease + Self.grace, lease: lease, label: "resumer")
         )
         let taken = "another caller has resumed the lock on \(grant.resource)"

@@ -97,7 +97,7 @@ extension Engine {
     }
 
     /// Ends all waiting requests and leases.
-    private func stop(because failure: LockError? = nil) {
+    func stop(because failure: LockError? = nil) {
         let (events, cores) = self.state.withLock { state -> ([Wakeup], [LeaseCore]) in
             state.phase = .stopped
             state.failure = state.failure ?? failure

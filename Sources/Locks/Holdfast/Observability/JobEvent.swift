@@ -47,13 +47,15 @@ public struct JobEvent: Sendable {
 
     /// The name of the job.
     public let name: Resource
-    /// The run that has ended, or `nil` when the schedule starts and when only ``due`` has changed, as in a pause.
+    /// The run that has ended, or `nil` when the schedule starts and when only ``due`` has changed, as in a pause or at
+    /// its end.
     public let run: Run?
     /// When this process last saw the job succeed, here or elsewhere; `nil` if it has not since the schedule started.
     public let lastSuccess: Date?
     /// The first time of the schedule after the last run that succeeded; without one, the first time in this process.
     ///
-    /// The job is overdue while this is in the past. It is `nil` if the schedule has no such time.
+    /// The job is overdue while this is in the past. It is `nil` if the schedule has no such time, or was ended by
+    /// ``LockService/unschedule(_:)``.
     public let due: Date?
 }
 

@@ -150,13 +150,17 @@ public struct MetricsObserver: LockObserver, StoreCallObserver, JobObserver {
     /// - Parameter event: The event.
     public func observe(job event: JobEvent) {
         let job = [(LockNames.store, self.store), (LockNames.schedule, event.name.name)]
+        let hasEnded = event.run == nil && event.due == nil
         // All series exist from the start, so that an alert sees the first increase.
         for outcome in event.run.map({ [$0.outcome] }) ?? JobEvent.Outcome.allCases {
             let dimensions = job + [(LockNames.outcome, outcome.rawValue)]
-            Counter(label: LockNames.jobRunsTotal, dimensions: dimensions, factory: self.factory)
-                .increment(by: event.run == nil ? 0 : 1)
+            let runs = Counter(label: LockNames.jobRunsTotal, dimensions: dimensions, factory: self.factory)
+            if hasEnded { runs.destroy() } else { runs.increment(by: event.run == nil ? 0 : 1) }
         }
-        for (label, date) in [(LockNames.jobDue, event.due), (LockNames.jobLastSuccess, event.lastSuccess)] {
+        // A series that only disappears looks like a job whose processes are gone.
+        for (label, date) in [
+            (LockNames.jobDue, event.due ?? .distantFuture), (LockNames.jobLastSuccess, event.lastSuccess),
+        ] {
             guard let date else { continue }
             Gauge(label: label, dimensions: job, factory: self.factory).record(date.timeIntervalSince1970)
         }

@@ -13,9 +13,12 @@ public import HoldfastCore
 /// returns before all are done. It can be reused immediately, because each meeting is a round with its own name. A
 /// party that returns early joins the next round and does not disturb the parties that are still leaving.
 ///
-/// Each party holds a lease. A party that dies while it waits for the others has not arrived. A party that dies during
-/// its work has left when its lease expires. A cancelled party withdraws at once. A party starts only when the
-/// others have seen the round complete, so work that fails at once leaves nobody behind.
+/// A round fails for all its parties if one of them fails: if its work throws, it is cancelled, reaches its wait limit,
+/// loses its lease or dies. The others learn that when they leave.
+///
+/// Each party holds a lease. A party that dies or is cancelled while it waits for the others has not arrived. The death
+/// of a party that works is noticed when its lease expires. A party starts only when the others have seen the round
+/// complete, so work that fails at once leaves nobody behind.
 ///
 /// The store does not signal arrivals and departures, so the parties poll: first after 10 ms, then with growing pauses
 /// of up to 250 ms. Parties do not start at exactly the same moment. Additional parties beyond ``parties`` wait for a
@@ -34,12 +37,12 @@ public final class Barrier: Sendable {
     public let resource: Resource
     /// The number of parties in a round.
     public let parties: Int
-    private let locks: LockService
+    let locks: LockService
     private let lease: Duration?
     /// An exclusive lock that a party holds while it determines its round.
     private let entry: Resource
-    /// A shared lock held by parties that have seen their round complete, until all parties have left it.
-    private let passed: Resource
+    /// A shared lock with the markers of ``BarrierPass``: that a party has seen its round complete, or has finished.
+    let passed: Resource
 
     /// Creates a description of a barrier.
     ///
@@ -69,10 +72,10 @@ public final class Barrier: Sendable {
         self.passed = try Resource(resource.name + "/passed")
     }
 
-    /// Waits until all parties have arrived, runs work, and waits until all parties have left.
+    /// Waits until all parties have arrived, runs work, and waits until all parties have finished theirs.
     ///
-    /// If the work throws or the task is cancelled, this party leaves without waiting for the others. If this party's
-    /// lease is lost, the work is cancelled.
+    /// If the work throws or the task is cancelled, this party leaves without waiting for the others, whose calls then
+    /// throw too. If this party's lease is lost, the work is cancelled.
     ///
     /// - Parameters:
     ///   - waitingAtMost: The longest time to wait for the others to arrive, and again for them to leave; `nil` for
@@ -118,14 +121,8 @@ public final class Barrier: Sendable {
             while true {
                 switch try await polling.wait({ try await self.verdict(on: hold) }) {
                 case .complete:
-                    let passMarker = try await self.locks.acquireForNewOwner(
-                        AcquireCall(
-                            resource: self.passed,
-                            mode: .shared,
-                            options: LockOptions(lease: self.lease, label: hold.owner.label)
-                        )
-                    )
-                    let pass = BarrierPass(hold: hold, passMarker: passMarker, on: self.locks)
+                    let passMarker = try await self.takeMarker(labelled: hold.owner.label)
+                    let pass = BarrierPass(of: self, hold: hold, passMarker: passMarker)
                     try await pass.awaitOthers(within: polling)
                     return pass
                 case .elsewhere:
@@ -148,6 +145,19 @@ public final class Barrier: Sendable {
     /// - Returns: The number of parties. It is also 0 when a round is complete and no party waits for the next one.
     /// - Throws: ``LockError`` when the store fails.
     public func waiting() async throws -> Int { try await self.rounds().first(where: self.isOpen)?.count ?? 0 }
+
+    /// Takes a marker, which is a shared hold of ``passed``.
+    func takeMarker(labelled label: String?) async throws -> Lease {
+        try await self.locks.acquireForNewOwner(
+            AcquireCall(resource: self.passed, mode: .shared, options: LockOptions(lease: self.lease, label: label)),
+            serial: OwnerID.reportingParty(serial: self.locks.engine.identifiers.serial())
+        )
+    }
+
+    /// Returns the owners of the holds or markers, the oldest first; the label of each names its round.
+    func owners(of resource: Resource) async throws -> [OwnerID] {
+        try await self.locks.holders(of: resource).compactMap { $0.isAccepting ? nil : $0.owner }
+    }
 
     // MARK: - Rounds
 
@@ -216,8 +226,8 @@ public final class Barrier: Sendable {
     /// The parties are read before the markers in ``passed``. A party takes its marker before it leaves, so a round
     /// that has become smaller is always seen as passed.
     private func rounds() async throws -> [Round] {
-        let names = try await BarrierPass.rounds(of: self.resource, self.locks)
-        let passed = Set(try await BarrierPass.rounds(of: self.passed, self.locks))
+        let names = try await self.owners(of: self.resource).compactMap(\.label)
+        let passed = Set(try await self.owners(of: self.passed).compactMap(\.label))
         var rounds: [Round] = []
         for name in names {
             if let index = rounds.firstIndex(where: { $0.name == name }) {

@@ -4,20 +4,28 @@ public import HoldfastCore
 
 /// A party's stay inside a barrier, from ``Barrier/enter(waitingAtMost:)`` to ``leave(waitingAtMost:)``.
 ///
-/// Its leases are renewed in the background. If the pass is destroyed before the party has left, the party counts as
-/// gone when the leases expire.
+/// Its leases are renewed in the background. If the pass is destroyed before the party has left, the round fails when
+/// the leases expire.
 public final class BarrierPass: Sendable {
-    private let hold: Lease
-    private let passMarker: Lease
-    private let locks: LockService
+    /// How long a party keeps its finish marker for the others to count, even after its wait limit or a cancellation.
+    private static let shortestHandOver: Duration = .seconds(2)
 
-    init(hold: Lease, passMarker: Lease, on locks: LockService) {
+    private let barrier: Barrier
+    /// Held until the work of the party has ended.
+    private let hold: Lease
+    /// Held until the party knows how the round has ended.
+    private let passMarker: Lease
+
+    init(of barrier: Barrier, hold: Lease, passMarker: Lease) {
+        self.barrier = barrier
         self.hold = hold
         self.passMarker = passMarker
-        self.locks = locks
     }
 
     var leases: [Lease] { [self.hold, self.passMarker] }
+    private var engine: Engine { self.barrier.locks.engine }
+    /// The label of the marker that a party holds from the end of its work until all have counted it.
+    private var finishLabel: String { self.round + " finished" }
 
     /// The name of the round, which is the same for all its parties.
     public var round: String { self.hold.owner.label ?? "" }
@@ -33,35 +41,33 @@ public final class BarrierPass: Sendable {
         try self.passMarker.checkValid()
     }
 
-    /// Leaves the barrier and waits until all parties have left.
+    /// Reports that this party has finished its work, and waits until all parties have.
     ///
-    /// Takes two round trips and one for each poll. If the call throws, this party has left and holds nothing.
+    /// Takes eight round trips and one for each further poll. If the call throws, this party has left and holds nothing,
+    /// and the round fails for the parties that are still inside.
     ///
     /// - Parameter waitingAtMost: The longest time to wait for the others, or `nil` for no limit.
-    /// - Throws: ``LockError`` with code ``LockError/Code/timeout`` when other parties are still inside, with code
-    ///   ``LockError/Code/lost`` when this party's lease was lost before, or with another code when the store fails; or
-    ///   `CancellationError`.
+    /// - Throws: ``LockError`` with code ``LockError/Code/lost`` when another party has failed or died, or this party's
+    ///   lease was lost; with code ``LockError/Code/timeout`` when other parties are still inside; or with another code
+    ///   when the store fails; or `CancellationError`.
     public func leave(waitingAtMost: Duration? = nil) async throws {
+        var finishMarker: Lease?
         do {
             try self.checkValid()
-            let polling = try Polling(for: waitingAtMost, in: self.locks.engine)
-            if await self.hold.release() == .alreadyLost { throw self.locks.engine.lossError(of: self.hold.core) }
-            let isEmpty = try await polling.wait {
-                try self.passMarker.checkValid()
-                let rounds = try await Self.rounds(of: self.hold.resource, self.locks)
-                return rounds.contains(self.round) ? nil : true
-            }
-            guard isEmpty == true else {
-                throw LockError(.timeout, "not all parties have left \(self.hold.resource) in time")
-            }
+            let polling = try Polling(for: waitingAtMost, in: self.engine)
+            finishMarker = try await self.barrier.takeMarker(labelled: self.finishLabel)
+            try await self.awaitAllFinished(within: polling)
             await self.passMarker.release()
+            await self.awaitAllCounted(within: polling)
+            await finishMarker?.release()
         } catch {
+            await finishMarker?.release()
             await self.abandon()
             throw error
         }
     }
 
-    /// Leaves the barrier without waiting for the others.
+    /// Leaves the barrier without having finished, so that the round fails for the others.
     ///
     /// Takes one or two round trips and is completed even if the task is cancelled. A second call does nothing.
     public func abandon() async { await self.leases.release() }
@@ -73,9 +79,8 @@ public final class BarrierPass: Sendable {
         do {
             _ = try await polling.wait {
                 try self.checkValid()
-                let parties = try await Self.rounds(of: self.hold.resource, self.locks).count { $0 == self.round }
-                let markers = try await Self.rounds(of: self.passMarker.resource, self.locks).count { $0 == self.round }
-                return markers >= parties ? true : nil
+                let parties = try await self.count(self.round, in: self.barrier.resource)
+                return try await self.count(self.round, in: self.barrier.passed) >= parties ? true : nil
             }
         } catch {
             await self.abandon()
@@ -83,8 +88,44 @@ public final class BarrierPass: Sendable {
         }
     }
 
-    /// Returns the round of each holder of a resource, the holder with the longest hold first.
-    static func rounds(of resource: Resource, _ locks: LockService) async throws -> [String] {
-        try await locks.holders(of: resource).compactMap { $0.isAccepting ? nil : $0.owner?.label }
+    /// Releases the hold, waits until no party works, and throws unless each one has a finish marker.
+    private func awaitAllFinished(within polling: Polling) async throws {
+        // A party of 0.7 takes no finish marker. Unless it fails, it keeps its pass marker while this party has its hold.
+        let unreported = try await polling.wait {
+            try await self.barrier.owners(of: self.barrier.passed).count {
+                $0.label == self.round && !$0.isReportingParty
+            }
+        }
+        if await self.hold.release() == .alreadyLost { throw self.engine.lossError(of: self.hold.core) }
+        let reported = try await polling.wait { () -> Int? in
+            try self.passMarker.checkValid()
+            guard try await self.count(self.round, in: self.barrier.resource) == 0 else { return nil }
+            return try await self.count(self.finishLabel, in: self.barrier.passed)
+        }
+        guard let reported, let unreported else {
+            throw LockError(.timeout, "not all parties have left \(self.barrier.resource) in time")
+        }
+        guard reported + unreported >= self.barrier.parties else {
+            throw LockError(.lost, "a party of \(self.barrier.resource) has failed or died, so its round has failed")
+        }
+    }
+
+    /// Waits until the others have counted the finish markers too, which they show by releasing their pass markers.
+    ///
+    /// The round has succeeded, so nothing that ends this wait is an error of this party.
+    private func awaitAllCounted(within polling: Polling) async {
+        @Sendable func wait(atMost limit: Duration?) async {
+            _ = try? await Polling(for: limit, in: self.engine).wait {
+                try await self.count(self.round, in: self.barrier.passed) == 0 ? true : nil
+            }
+        }
+        await wait(atMost: polling.remaining.map { max($0, Self.shortestHandOver) })
+        if Task.isCancelled {
+            _ = await self.barrier.locks.runUncancelled { await wait(atMost: Self.shortestHandOver) }
+        }
+    }
+
+    private func count(_ label: String, in resource: Resource) async throws -> Int {
+        try await self.barrier.owners(of: resource).count { $0.label == label }
     }
 }

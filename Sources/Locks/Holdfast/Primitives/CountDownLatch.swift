@@ -11,9 +11,8 @@ public import HoldfastCore
 /// ```
 ///
 /// A count-down outlives the process that made it: it is a grant that is neither renewed nor tied to a process. It
-/// therefore expires after the ``retention``, measured from the count-down. **If the latch does not open within the
-/// retention of its first count-down, that count-down is lost. An open latch closes again as its count-downs expire.**
-/// Use a retention that is longer than the whole task takes, at most 24 h.
+/// expires after the ``retention``, which is 12 hours by default. The latch thus has to open within that time of its first
+/// count-down, and closes again as its count-downs expire.
 ///
 /// A latch does not know who counted. A worker that counts down, crashes and restarts can count twice. A latch has no
 /// fencing token and excludes nobody.
@@ -22,8 +21,8 @@ public final class CountDownLatch: Sendable {
     ///
     /// Each waiting task reads all count-downs several times a second.
     public static let maximumCount = 1000
-    /// The default retention of a count-down.
-    public static let defaultRetention: Duration = .seconds(60 * 60)
+    /// The default retention of a count-down: longer than a working day, and over before the next night.
+    public static let defaultRetention: Duration = .seconds(12 * 60 * 60)
 
     /// The name of the latch.
     public let resource: Resource
@@ -41,9 +40,10 @@ public final class CountDownLatch: Sendable {
     ///   - resource: The name of the latch. Do not use the name for other locks.
     ///   - count: The number of count-downs that open the latch, 1 to ``maximumCount``. All users must use the same
     ///     number.
-    ///   - locks: The service that keeps the latch.
+    ///   - locks: The service that keeps the latch, in its second store if the first one has no latches.
     ///   - retention: How long each count-down is kept, from the shortest to the longest lease of the store.
-    /// - Throws: ``LockError`` with code ``LockError/Code/invalidArgument`` when a number is out of range.
+    /// - Throws: ``LockError`` with code ``LockError/Code/invalidArgument`` when a number is out of range, or with
+    ///   code ``LockError/Code/unsupported`` if the store has no latches.
     public init(
         _ resource: Resource,
         count: Int,
@@ -53,6 +53,7 @@ public final class CountDownLatch: Sendable {
         guard (1...Self.maximumCount).contains(count) else {
             throw LockError(.invalidArgument, "a latch counts down from 1 to \(Self.maximumCount), not from \(count)")
         }
+        let locks = try locks.service(offering: .latches)
         let range = locks.capabilities.minimumLease...locks.capabilities.maximumLease
         guard range.contains(retention) else {
             throw LockError(
@@ -95,8 +96,7 @@ public final class CountDownLatch: Sendable {
         let lease = try await self.locks.acquireForNewOwner(
             AcquireCall(
                 resource: self.resource,
-                // More permits than any latch counts, so that a count-down never waits.
-                mode: .permit(of: Semaphore.maximumPermits),
+                mode: .countDown,
                 options: LockOptions(
                     waitLimit: self.locks.engine.configuration.outageTimeout,
                     lease: self.retention,
@@ -132,12 +132,8 @@ public final class CountDownLatch: Sendable {
     /// Takes one round trip. The number can be outdated by the time it is returned.
     ///
     /// - Returns: The number of missing count-downs; 0 when the latch is open.
-    /// - Throws: ``LockError`` when the store fails, or with code ``LockError/Code/unsupported`` if it has no latches.
+    /// - Throws: ``LockError`` when the store fails.
     public func remaining() async throws -> Int {
-        try self.locks.engine.checkDetaching()
-        guard self.locks.capabilities.modes.contains(.permit) else {
-            throw LockError(.unsupported, "the \(self.locks.capabilities.name) store has no latches")
-        }
         let counted = try await self.locks.holders(of: self.resource).count { $0.mode.isPermit && !$0.isAccepting }
         return max(0, self.count - counted)
     }

@@ -8,11 +8,13 @@ extension LockService {
     /// Members, candidates and parties are separate owners, also within one process. Deadlock detection still takes the
     /// locks of the enclosing scopes into account.
     ///
-    /// - Parameter call: The lock to acquire. Its label becomes the label of the new owner.
+    /// - Parameters:
+    ///   - call: The lock to acquire. Its label becomes the label of the new owner.
+    ///   - serial: The serial number of the new owner; `nil` for the next one.
     /// - Returns: The lease of the lock.
     /// - Throws: The same errors as ``acquire(_:mode:options:)``.
-    func acquireForNewOwner(_ call: AcquireCall) async throws -> Lease {
-        let lease = try await self.requestForNewOwner(call)
+    func acquireForNewOwner(_ call: AcquireCall, serial: UInt64? = nil) async throws -> Lease {
+        let lease = try await self.requestForNewOwner(call, serial: serial)
         guard let lease else {
             throw LockError(
                 .storeCorrupted,
@@ -23,12 +25,12 @@ extension LockService {
     }
 
     /// Does the same for a call that may not wait, and returns `nil` if the lock is not free then.
-    func requestForNewOwner(_ call: AcquireCall) async throws -> Lease? {
+    func requestForNewOwner(_ call: AcquireCall, serial: UInt64? = nil) async throws -> Lease? {
         let engine = self.engine
         var separate = call
         separate.waitsForOthers = true
         separate.inherited = InheritedOwner(
-            owner: engine.owner(serial: engine.identifiers.serial(), for: call.options),
+            owner: engine.owner(serial: serial ?? engine.identifiers.serial(), for: call.options),
             holding: Engine.holding(in: OwnerContext.current, inherited: engine.configuration.inherited)
         )
         let request = separate

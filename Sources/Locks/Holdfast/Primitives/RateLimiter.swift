@@ -22,8 +22,8 @@ import Synchronization
 /// - During an outage of the store, the limiter follows its ``OutagePolicy``.
 /// - The permits of a request whose reply was lost count, even if nobody used them. They can count twice.
 ///
-/// The store does not keep the limit. All users of a name must use the same one. Permits are used up and not released;
-/// ``Semaphore`` limits how much work runs at the same time.
+/// Each limit of a name has permits of its own, so a limit for each second and one for each day both hold, and a changed
+/// limit begins with all its permits. Permits are used up and not released; ``DistributedSemaphore`` limits how much work runs at the same time.
 public final class RateLimiter: Sendable {
     /// What a limiter does while the store does not answer, or is read-only or full.
     ///
@@ -70,6 +70,8 @@ public final class RateLimiter: Sendable {
     private let storeTimeout: Duration
     private let engine: Engine
     private let store: any RateLimitingStore
+    /// What follows each name in the store, which keeps one time for a name and knows no limits.
+    private let suffix: String
     private let state = Mutex(State())
     private let waitQueues = WaiterQueues()
 
@@ -80,7 +82,7 @@ public final class RateLimiter: Sendable {
     /// - Parameters:
     ///   - resource: The name of the limiter. A lock with the same name is independent of it.
     ///   - limit: The limit.
-    ///   - locks: The service whose store counts the permits.
+    ///   - locks: The service whose store counts the permits; its second store does if the first one cannot.
     ///   - outagePolicy: What the limiter does while the store does not answer.
     ///   - storeTimeout: How long the store has for an answer, above zero and at most 1 h. The timeout of the store itself
     ///     applies instead while the service does not run, and to calls within 100 ms after an answer, because the store
@@ -109,7 +111,9 @@ public final class RateLimiter: Sendable {
         } else {
             self.share = nil
         }
-        self.store = try locks.engine.store.limitingRates()
+        let counting = try locks.service(offering: .rateLimits)
+        self.store = try counting.engine.store.limitingRates()
+        self.suffix = "\(limit.capacity)x\(limit.intervalNanoseconds)ns"
         self.resource = resource
         self.limit = limit
         self.outagePolicy = outagePolicy
@@ -258,14 +262,18 @@ public final class RateLimiter: Sendable {
         let way = self.way(at: now)
         if way == .alone, let decision = self.decideAlone(on: permits, of: name, at: now) { return decision }
         do {
+            let stored = name.appending(self.suffix)
             let decision = try await self.engine.calls.counting(.rateLimit, on: self.resource) {
-                if way == .direct { return try await self.store.takePermits(permits, of: name, within: self.limit) }
+                if way == .direct { return try await self.store.takePermits(permits, of: stored, within: self.limit) }
                 // As for locks, a store has a moment for an answer even if the wait limit has passed.
                 let patience = deadline.map { max(now.duration(to: $0), Engine.grace) } ?? self.storeTimeout
                 let end = now.advanced(by: min(patience, self.storeTimeout))
-                return try await self.ask(for: permits, of: name, until: end)
+                return try await self.ask(for: permits, of: stored, until: end)
             }
-            self.state.withLock { ($0.nextQuestion, $0.answered) = (nil, now) }
+            self.state.withLock { state in
+                state.nextQuestion = nil
+                state.answered = now
+            }
             return decision
         } catch {
             guard (error as? LockError)?.isPassing == true else { throw error }
@@ -295,7 +303,7 @@ public final class RateLimiter: Sendable {
         }
         if let reply { return try reply.get() }
         guard engine.isRunning else { throw engine.stoppedError }
-        throw LockError(.storeUnavailable, "the store did not answer a request for permits of \(name) in time")
+        throw LockError(.storeUnavailable, "the store did not answer a request for permits of \(self.resource) in time")
     }
 
     // MARK: - Outages

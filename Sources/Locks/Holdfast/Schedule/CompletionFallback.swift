@@ -42,7 +42,7 @@ final class CompletionFallback: Sendable {
             if !record.isPast(time) { record.begin(JobRecord.Run(time: time), of: self.job.schedule) }
             if record.run?.time == time { record.run?.heartbeat = now }
         }
-        let earliest = Int64(now) - self.job.options.window - JobPlanner.outageAllowance
+        let earliest = Int64(now) - self.job.options.windowWithoutRecord - JobPlanner.outageAllowance
         let last = self.job.schedule.last(after: earliest, through: Int64(now))
         for time in Set([record.run?.time, held, last].compactMap(\.self)).sorted() {
             let begun = record.run.flatMap { $0.time == time && $0.completion == nil ? $0 : nil }

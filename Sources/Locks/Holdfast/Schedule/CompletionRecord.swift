@@ -33,7 +33,7 @@ struct CompletionRecord: Sendable {
                     + retention.brief
             )
         }
-        self.init(named: try name.appending(suffix), retention: retention, in: locks.engine)
+        self.init(named: name.appending(suffix), retention: retention, in: locks.engine)
     }
 
     /// Creates a record whose name and retention were checked before.
@@ -144,7 +144,7 @@ extension Engine {
 
 extension Resource {
     /// Returns the name with a slash and a suffix; of a name that is too long for that, the end is replaced by a hash.
-    func appending(_ suffix: String) throws(LockError) -> Resource {
+    func appending(_ suffix: String) -> Resource {
         var bytes = Array(self.name.utf8)
         if bytes.count + 1 + suffix.utf8.count > Self.maximumLength {
             let hash = Array("%~\(Hex.text(of: SHA256.hash(bytes)))".utf8)
@@ -152,7 +152,7 @@ extension Resource {
             while bytes[end] & 0xC0 == 0x80 { end -= 1 }
             bytes = bytes[..<end] + hash
         }
-        return try Resource("\(String(decoding: bytes, as: UTF8.self))/\(suffix)")
+        return "\(String(decoding: bytes, as: UTF8.self))/\(suffix)"
     }
 }
 

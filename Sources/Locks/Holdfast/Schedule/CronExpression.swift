@@ -40,6 +40,19 @@ struct CronExpression: Sendable, Hashable {
         guard self.next(after: 0, in: .utc) != nil else { throw Self.error("that day never comes") }
     }
 
+    /// Throws if a step is longer than its field: `*/90` in the minutes would run each hour.
+    static func checkSteps(in line: String) throws(LockError) {
+        let units = [("minute", 60), ("hour", 24), ("day", 31), ("month", 12), ("weekday", 7)]
+        for (field, (name, count)) in zip(line.split(whereSeparator: \.isWhitespace), units) {
+            let steps = field.split(separator: ",").flatMap { $0.split(separator: "/").dropFirst() }
+            guard let step = steps.first(where: { Int($0) ?? 0 > count }) else { continue }
+            throw Self.error(
+                "the step '\(step)' of the \(name) is above \(count), and cron begins to count anew after that; "
+                    + "use .interval for such a pace"
+            )
+        }
+    }
+
     private static let nicknames = [
         "@yearly": "0 0 1 1 *", "@annually": "0 0 1 1 *", "@monthly": "0 0 1 * *", "@weekly": "0 0 * * 0",
         "@daily": "0 0 * * *", "@midnight": "0 0 * * *", "@hourly": "0 * * * *",

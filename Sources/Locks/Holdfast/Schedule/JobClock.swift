@@ -6,8 +6,9 @@ import Synchronization
 
 /// The time of day for the schedules of a service.
 ///
-/// A host goes by its own clock while that is near the store's. If it is not, one of the two is wrong, and the record
-/// decides: the store's clock counts once that of any host has agreed with it.
+/// While the clock of a host is near the store's, the earlier of the two counts, so that no run begins before its time. If
+/// it is not, one of the two is wrong, and the record decides: the store's clock counts once that of any host has agreed
+/// with it.
 final class JobClock: Sendable {
     /// The time by both clocks, in seconds since 1970.
     struct Reading: Sendable {
@@ -19,7 +20,9 @@ final class JobClock: Sendable {
 
         /// Returns the time that counts for a job.
         func now(for record: JobRecord) -> Double {
-            record.trustsStoreClock && !self.agrees ? self.store ?? self.host : self.host
+            guard let store = self.store else { return self.host }
+            if self.agrees { return min(self.host, store) }
+            return record.trustsStoreClock ? store : self.host
         }
     }
 

@@ -29,7 +29,7 @@ package struct JobControl: Sendable {
     /// How long the processes have to take a request; more than twice the interval of ``RequestWatch``.
     static let answerTimeout: Duration = .seconds(12)
     /// How long to wait for the lock of a record.
-    private static let lockTimeout: Duration = .seconds(5)
+    static let lockTimeout: Duration = .seconds(5)
     private static let pollInterval: Duration = .milliseconds(200)
     /// How long the store keeps a pause, and anything that must outlast every older record.
     private static let longestRetention: Duration = .seconds(10 * 366 * 24 * 60 * 60)
@@ -160,7 +160,7 @@ package struct JobControl: Sendable {
     package func forget() async throws {
         _ = try await self.read()
         let retention = try self.retention(ofRemoval: .milliseconds(1))
-        for name in [self.name, try JobNotes.name(of: self.name)] {
+        for name in [self.name, JobNotes.name(of: self.name)] {
             guard try await self.engine.jobStore().job(named: name)?.isRemoved == false else { continue }
             try await self.withRecord(name) { try await self.write("", after: $0, under: $1, keptFor: retention) }
         }
@@ -171,7 +171,7 @@ package struct JobControl: Sendable {
     func read() async throws -> JobState {
         let state = try await self.engine.state(ofJob: self.name)
         let isAnnounced = state.announcement(at: self.engine.jobTime.host) != nil
-        guard state.isRecorded || state.notes.pause != nil || isAnnounced, state.stored.flatMap(JobNotes.init) == nil
+        guard state.isListed || state.notes.pause != nil || isAnnounced, state.stored.flatMap(JobNotes.init) == nil
         else {
             throw self.unknownJob
         }
@@ -200,7 +200,7 @@ package struct JobControl: Sendable {
     ) async throws -> Result {
         do {
             return try await self.withRecord(self.name) { stored, lease in
-                guard let stored, !stored.isRemoved else { throw self.unknownJob }
+                guard let stored, !stored.isRemoved, !JobRecord(stored).isRetired else { throw self.unknownJob }
                 var state = JobState(record: JobRecord(stored), notes: notes, stored: stored)
                 let now = self.engine.jobTime.now(for: state.record)
                 self.engine.settle(&state)
@@ -214,16 +214,17 @@ package struct JobControl: Sendable {
         }
     }
 
-    private func withRecord<Result: Sendable>(
+    func withRecord<Result: Sendable>(
         _ name: Resource,
+        waitingAtMost limit: Duration = JobControl.lockTimeout,
         work: @escaping @Sendable (StoredJob?, Lease) async throws -> Result
     ) async throws -> Result {
-        try await self.locks.withLock(name, waitingAtMost: Self.lockTimeout) { lease in
+        try await self.locks.withLock(name, waitingAtMost: limit) { lease in
             try await work(self.engine.jobStore().job(named: name), lease)
         }
     }
 
-    private func write(_ content: String, after previous: StoredJob?, under lease: Lease, keptFor retention: Duration)
+    func write(_ content: String, after previous: StoredJob?, under lease: Lease, keptFor retention: Duration)
         async throws
     {
         let stored = StoredJob(content, after: previous, token: lease.fencingToken)
@@ -232,7 +233,7 @@ package struct JobControl: Sendable {
         }
     }
 
-    private func retention(ofRemoval usual: Duration) throws -> Duration {
+    func retention(ofRemoval usual: Duration) throws -> Duration {
         try self.engine.jobStore().needsTombstones ? Self.longestRetention : usual
     }
 

@@ -44,7 +44,7 @@ struct JobNotes: Sendable, Hashable {
     var announcement: Announcement?
 
     /// Returns the name of the record for a job.
-    static func name(of job: Resource) throws(LockError) -> Resource { try job.appending("job-pause") }
+    static func name(of job: Resource) -> Resource { job.appending("job-pause") }
 
     /// Returns the times inside of pauses, the oldest first.
     func pauses(at now: Double) -> [Range<Int64>] {

@@ -21,6 +21,10 @@ struct JobPlanner: Sendable {
     var start: Int64
     /// When the store last failed to answer.
     var lastOutage = -Double.infinity
+    /// From when on a run without an end is begun again; see ``RestartGuard``.
+    var earliestRestart = -Double.infinity
+    /// The same for a time that is over a minute ago.
+    var earliestLateRun = -Double.infinity
     /// When this process last saw a run in progress.
     var lastSeenRunning = -Double.infinity
     /// By how many seconds this host was behind the store when it last saw the job without a pause.
@@ -71,7 +75,7 @@ struct JobPlanner: Sendable {
         }
         state.record.schedule = self.schedule.text
         state.record.atMost = self.options.atMost.map { min($0, Limits.maximumWait).inSeconds }
-        state.record.window = self.options.window
+        state.record.window = state.keepsRecords ? self.options.window : self.options.windowWithoutRecord
         state.record.makesUp = self.options.retries > 0 || self.options.missedWindow != nil
     }
 
@@ -155,15 +159,21 @@ struct JobPlanner: Sendable {
         }
         guard state.notes.pause == nil else { return nil }
         if let run = record.unfinishedRun {
-            return now < run.retryAt ?? 0 ? nil : JobRecord.Run(time: run.time, earlierAttempts: run.spentAttempts)
+            guard now >= self.nextAttempt(after: run) else { return nil }
+            return JobRecord.Run(time: run.time, earlierAttempts: run.spentAttempts)
         }
         guard let due = self.dueTime(in: state, at: now) else { return nil }
+        guard now >= self.earliestLateRun || due > Int64(now) - MissedRuns.skip.reach else { return nil }
         let earliest = Int64(now) - min(self.options.window, MissedRuns.skip.reach)
         guard let awaited, awaited > earliest, self.schedule.contains(awaited), !state.isExcused(awaited, at: now)
         else {
             return JobRecord.Run(time: due)
         }
         return JobRecord.Run(time: min(awaited, due))
+    }
+
+    private func nextAttempt(after run: JobRecord.Run) -> Double {
+        run.outcome == nil ? self.earliestRestart : run.retryAt ?? -.infinity
     }
 
     /// Returns the time that has come and may still be begun; of several, the last.
@@ -180,13 +190,14 @@ struct JobPlanner: Sendable {
 
     /// Returns how many seconds late a run may begin.
     func window(in state: JobState) -> Int64 {
-        state.isRecorded ? self.options.window : min(self.options.window, MissedRuns.runLast.reach)
+        guard state.keepsRecords else { return self.options.windowWithoutRecord }
+        return state.isRecorded ? self.options.window : min(self.options.window, MissedRuns.runLast.reach)
     }
 
     /// Returns how many seconds before the start of this process a time may be: a new job owes nothing unless it asks.
     private func lookback(in state: JobState, at now: Double) -> Int64 {
-        let isNew = state.keepsRecords && !state.isRecorded && state.announcement(at: now) == nil
-        return isNew ? min(self.options.window, self.options.missed.reach) : self.window(in: state)
+        let isNew = state.keepsRecords && !state.isListed && state.announcement(at: now) == nil
+        return isNew ? self.options.windowOfNewJob : self.window(in: state)
     }
 
     /// Returns why an unfinished run, whose process does not hold the lock, is not begun again.
@@ -218,7 +229,8 @@ struct JobPlanner: Sendable {
 
     /// Returns when there is next something to do; `nil` if the schedule has no more times.
     func nextLook(in state: JobState, after now: Double) -> Double? {
-        let times = [self.schedule.next(after: Int64(now)).map { Double($0) }, state.record.run?.retryAt]
+        let attempt = state.record.unfinishedRun.map(self.nextAttempt)
+        let times = [self.schedule.next(after: Int64(now)).map { Double($0) }, attempt, self.earliestLateRun]
         return times.compactMap(\.self).filter { $0 > now }.min()
     }
 }

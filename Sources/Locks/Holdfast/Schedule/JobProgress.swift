@@ -28,7 +28,7 @@ final class JobProgress: Sendable {
     init(of job: ScheduledJob) {
         let now = Int64(job.clock())
         let first =
-            job.schedule.last(after: now - min(job.options.window, job.options.missed.reach), through: now)
+            job.schedule.last(after: now - job.options.windowOfNewJob, through: now)
             ?? job.schedule.next(after: now)
         self.job = job
         self.state = Mutex(State(due: first))
@@ -78,6 +78,12 @@ final class JobProgress: Sendable {
         }
         guard let time = job.firstTime(of: planner.schedule, after: start, at: now), time <= end else { return }
         self.report(JobRecord.Run(time: time), as: .missed, error: error)
+    }
+
+    /// Reports that the job is unscheduled, so that nothing is due any more.
+    func reportEnd() {
+        self.state.withLock { $0.due = nil }
+        self.send(nil)
     }
 
     private func send(_ run: JobEvent.Run?) {

@@ -75,6 +75,12 @@ package struct JobRecord: Sendable, Hashable {
     package var times = TimeAccount()
     var request: Request?
 
+    /// Whether the job was unscheduled, and no process has had it since.
+    var isRetired: Bool { self.schedule == nil && self.next == nil && self.run == nil }
+
+    /// What remains of an unscheduled job: enough to run no time twice if a process still has it, or has it again.
+    var retired: JobRecord { JobRecord(latest: self.latest, trustsStoreClock: self.trustsStoreClock) }
+
     /// The run that is in progress, or waits for another attempt.
     var unfinishedRun: Run? { self.run.flatMap { $0.completion == nil || $0.retryAt != nil ? $0 : nil } }
 

@@ -38,6 +38,11 @@ final class JobRecorder: Sendable {
         return state
     }
 
+    /// Returns whether a record lacks a run that the store was seen to have, as after a restore.
+    func hasSeenLaterRun(than record: JobRecord) -> Bool {
+        self.seen.withLock { $0?.record.latest ?? .min > record.latest ?? .min }
+    }
+
     private func remember(_ state: JobState) {
         self.seen.withLock { $0 = state }
         self.hasWarnedOfLoss.store(false, ordering: .relaxed)
@@ -77,6 +82,7 @@ final class JobRecorder: Sendable {
         }
         guard isHeld else { return nil }
         written.stored = stored
+        written.isRetired = false
         self.remember(written)
         return written
     }
@@ -86,16 +92,22 @@ final class JobRecorder: Sendable {
         state.record.retention(at: self.job.time.now(for: state.record))
     }
 
-    /// Reconciles the record under the lock of the job, if that is free.
+    /// Reconciles the record under the lock of the job, if that is free or becomes free within a time.
     ///
     /// - Returns: Whether it was.
     @discardableResult
-    func reconcileIfFree(by planner: JobPlanner) async throws -> Bool {
-        let options = LockOptions(lease: self.job.options.lease)
-        let call = AcquireCall(resource: self.job.name, contention: .fail, options: options)
-        guard self.job.engine.jobs != nil, let lease = try await self.job.locks.requestForNewOwner(call) else {
+    func reconcileIfFree(by planner: JobPlanner, within limit: Duration? = nil) async throws -> Bool {
+        guard self.job.engine.jobs != nil else { return false }
+        var options = LockOptions(waitLimit: limit, lease: self.job.options.lease)
+        options.isStandby = limit != nil
+        let call = AcquireCall(resource: self.job.name, contention: limit == nil ? .fail : .queue, options: options)
+        let lease: Lease?
+        do { lease = try await self.job.locks.requestForNewOwner(call) } catch let error as LockError
+            where error.code == .timeout
+        {
             return false
         }
+        guard let lease else { return false }
         return try await self.job.locks.holding([lease]) {
             var state = try await self.read()
             planner.reconcile(&state, at: self.job.time)
@@ -106,7 +118,7 @@ final class JobRecorder: Sendable {
     /// Lets operators see a job that cannot write its first record, because something else holds its lock.
     func announceIfBlocked(_ state: JobState, at now: Double) async throws {
         let known = state.announcement(at: now).flatMap { $0.schedule == self.job.schedule.text ? $0 : nil }
-        guard state.keepsRecords, !state.isRecorded, let first = known?.first ?? state.record.due,
+        guard state.keepsRecords, !state.isListed, let first = known?.first ?? state.record.due,
             known?.until ?? 0 < Int64(now) + JobRecord.retention / 2,
             let holder = try await self.job.locks.holders(of: self.job.name).first
         else { return }

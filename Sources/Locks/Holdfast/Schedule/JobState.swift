@@ -13,13 +13,18 @@ struct JobState: Sendable {
     var stored: StoredJob?
     /// Whether the store can have a record at all.
     var keepsRecords = true
+    /// Whether the stored record is what remains of an unscheduled job, whatever ``record`` has become since.
+    var isRetired = false
 
     /// Whether the store has a record, and not only the trace of one that was removed.
     var isRecorded: Bool { self.stored?.isRemoved == false }
 
+    /// Whether operators see the record.
+    var isListed: Bool { self.isRecorded && !self.isRetired }
+
     /// Returns what stands for the record while there is none.
     func announcement(at now: Double) -> JobNotes.Announcement? {
-        self.notes.announcement.flatMap { !self.isRecorded && Int64(now) < $0.until ? $0 : nil }
+        self.notes.announcement.flatMap { !self.isListed && Int64(now) < $0.until ? $0 : nil }
     }
 
     /// Returns whether a time is inside a pause, or was dismissed.
@@ -102,7 +107,7 @@ extension Engine {
 
     /// Reads the records of a job.
     func state(ofJob name: Resource) async throws -> JobState {
-        let notes = try JobNotes.name(of: name)
+        let notes = JobNotes.name(of: name)
         try await self.jobClock.refresh(in: self)
         return JobState(of: name, notes: notes, in: try await self.jobStore().jobs(named: [name, notes]))
     }
@@ -116,5 +121,6 @@ extension JobState {
             notes: found[notes].flatMap(JobNotes.init) ?? JobNotes(),
             stored: found[name]
         )
+        self.isRetired = self.isRecorded && self.record.isRetired
     }
 }

@@ -117,7 +117,7 @@ extension LockService {
         names.formUnion(all.values.compactMap { JobNotes($0)?.announcement?.name })
         var statuses: [JobStatus] = []
         for name in names.sorted() {
-            let state = JobState(of: name, notes: try JobNotes.name(of: name), in: all)
+            let state = JobState(of: name, notes: JobNotes.name(of: name), in: all)
             if let status = try await self.status(ofJob: name, in: state) { statuses.append(status) }
         }
         return statuses
@@ -134,7 +134,7 @@ extension LockService {
             }
         }
         let now = self.engine.jobTime.now(for: state.record)
-        if !state.isRecorded {
+        if !state.isListed {
             guard let announced = state.announcement(at: now) else { return nil }
             state.record = JobRecord(due: announced.first, next: announced.first, schedule: announced.schedule)
         }

@@ -22,8 +22,8 @@ extension LockService {
     /// The work runs under an exclusive lock with this name, so concurrent callers wait for it. Work that returns while
     /// it holds the lock is completed, even if its task was cancelled. Work that throws, loses the lock or reaches
     /// ``LockOptions/atMost`` is not. The store records a completion under the name `NAME/done`, which expires by itself,
-    /// and the function returns only when that record exists. A SQLite store loses it when the machine restarts; a
-    /// ZooKeeper store cannot keep it.
+    /// and the function returns only when that record exists. Beside ZooKeeper, the second store of the service
+    /// keeps it.
     ///
     /// Takes one round trip if the work was completed before, and five or six otherwise.
     ///
@@ -34,9 +34,11 @@ extension LockService {
     ///   - options: The options of the lock, for example how long to wait for a concurrent caller.
     ///   - work: The work.
     /// - Returns: The result of the work, or `nil` if it was completed before.
-    /// - Throws: The error of the work; ``LockError`` with code ``LockError/Code/unsupported`` if the locks of the store
-    ///   end with the process; ``LockError`` if the store cannot tell whether the work was completed, or does not confirm
-    ///   the record; or an error of ``withLock(_:mode:options:_:)``.
+    /// - Throws: The error of the work; ``LockError`` with code ``LockError/Code/invalidResource`` if other work could have
+    ///   the same name, because a part of its literal is `nil` or an object without a description, or because it is what
+    ///   another literal is escaped to; with code ``LockError/Code/unsupported`` if no store of the service can keep the
+    ///   record; ``LockError`` if the store cannot tell whether the work was completed, or does not confirm the record; or
+    ///   an error of ``withLock(_:mode:options:_:)``.
     @discardableResult
     public func once<Result: Sendable>(
         _ resource: Resource,
@@ -44,11 +46,9 @@ extension LockService {
         options: LockOptions = LockOptions(),
         _ work: @escaping @Sendable (Lease) async throws -> Result
     ) async throws -> Result? {
-        try self.engine.checkDetaching(
-            for:
-                "`once` cannot keep its record there; use Redis, Redlock or PostgreSQL, or a unique key in your database"
-        )
-        let completion = try CompletionRecord(of: resource, suffix: "done", retention: retention, on: self)
+        try resource.checkUnambiguous()
+        let recording = try self.service(offering: .once)
+        let completion = try CompletionRecord(of: resource, suffix: "done", retention: retention, on: recording)
         if try await completion.isSet(waitingAtMost: options.waitLimit) { return nil }
         // The answer, as soon as the record is known to exist.
         let recorded = Mutex<Result??>(nil)

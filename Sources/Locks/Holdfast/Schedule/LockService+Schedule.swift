@@ -17,23 +17,25 @@ extension LockService {
     /// }
     /// ```
     ///
-    /// Call it on every host, in a task that you own. It returns when the task is cancelled. Runs never overlap: times
-    /// that pass during a run are missed.
+    /// Call it on every host, in a task that you own. It returns when the task is cancelled, the job is unscheduled, or
+    /// its `HoldfastService` or service group shuts down. Runs never overlap. Of the times that pass during a run, or while
+    /// no process is up, the last one runs if it is less than an hour ago.
     ///
     /// Each time has one run, even if the clocks of the hosts differ by up to ten minutes and the job takes a second.
     /// If a process stops, dies or loses its lock during a run, any process that is there within 24 hours starts the run
     /// again, even if its writes have taken effect; ``Lease/fenceAndComplete(_:)`` prevents that. After three attempts
     /// whose processes have died or lost the lock, the run counts as failed. The store keeps one record for the
-    /// schedule, which `holdfast jobs` shows.
+    /// schedule, which `holdfast jobs` shows. After an outage of the store, a run is restarted only after 10 s, in which
+    /// its process can record that it has finished.
     ///
     /// Only the holder of the job's lock can write the record. A service reads the records of all its schedules in one
     /// call every 2 s, or up to 5 s with many, and reconciles each one every 30 s. A record keeps the first
     /// 500 characters of an error, survives a reboot on SQLite, and expires seven days after the next time. A store of
     /// your own has no such record: there a run is restarted only by a process that has seen it in progress,
-    /// and retried only by the one in which it failed.
+    /// and retried only by the one in which it failed, and a time is missed after a minute unless you set a window.
     ///
     /// A run that was cancelled has not succeeded, unless it has committed its completion. After its first answer,
-    /// no error of the store ends the schedule. A ``JobObserver`` receives the outcome of each run.
+    /// no error of the store ends the schedule, and no error of the job does. A ``JobObserver`` receives the outcome of each run.
     ///
     /// **Open times.** The record lists 32 times that have failed or were missed, and counts further ones until all are
     /// dismissed. If the job has retries or a window, a record with open times expires only a year after the next time.
@@ -45,10 +47,10 @@ extension LockService {
     /// schedule makes up for an earlier time only if the old one has missed a run. A time that is missed while both are
     /// up may not be listed.
     ///
-    /// **Clocks.** The clock that is ahead decides when a run begins, and a pause also excuses a time that had not come
-    /// for any host. A host that is off by more than ten minutes logs a warning. On PostgreSQL and Redis it then goes
-    /// by the store's clock, once any host has agreed with that. On a store without a clock, `holdfast jobs --run`
-    /// fails from a host that is further behind, and a pause goes by the operator's clock.
+    /// **Clocks.** On PostgreSQL and Redis, a run begins when its time has come by the clocks of both its host and the
+    /// store. A host that is off by more than ten minutes logs a warning, and goes by the store's clock once any host has
+    /// agreed with that. On ZooKeeper the clock that is ahead decides, `holdfast jobs --run` fails from a host that is
+    /// further behind, and a pause goes by the operator's clock. A pause also excuses a time that had not come for any host.
     ///
     /// - Parameters:
     ///   - name: The name of the job, the same on all hosts.
@@ -57,13 +59,12 @@ extension LockService {
     ///   - lease: The lease of the job's lock, after which the run of a dead process starts again; `nil` for the
     ///     configured lease.
     ///   - work: The job. It is cancelled before the lock can pass to another process.
-    /// - Throws: The error of the job. The run counts as completed, and this process stops running the job; see
-    ///   ``ScheduleOptions/continuesAfterFailure``. ``LockError`` at once if the store cannot keep the lease or the
-    ///   records, or refuses the first request; and when the service has stopped.
+    /// - Throws: ``LockError`` at once if the store cannot keep the lease or the records, or refuses the first request;
+    ///   and when the lock service has stopped.
     public func runScheduled(
         _ name: Resource,
         every schedule: Schedule,
-        missed: MissedRuns = .skip,
+        missed: MissedRuns = .runRecent,
         lease: Duration? = nil,
         _ work: @escaping @Sendable (ScheduledRun) async throws -> Void
     ) async throws {
@@ -79,9 +80,9 @@ extension LockService {
     ///   - schedule: The times, the same on all hosts.
     ///   - options: The time limit of a run, whether to continue after a failed one, and the other settings.
     ///   - work: The job. It is cancelled before the lock can pass to another process.
-    /// - Throws: Unless ``ScheduleOptions/continuesAfterFailure`` is set, the error of the job, or ``LockError`` with
-    ///   code ``LockError/Code/lost`` for a run that reached its time limit. ``LockError`` if the store refuses the
-    ///   first request or the service has stopped.
+    /// - Throws: ``LockError`` if the store refuses the first request or the service has stopped. Without
+    ///   ``ScheduleOptions/continuesAfterFailure``, also the error of the job, or ``LockError`` with code
+    ///   ``LockError/Code/lost`` for a run that reached its time limit.
     public func runScheduled(
         _ name: Resource,
         every schedule: Schedule,

@@ -89,7 +89,10 @@ final class RunOperation: Sendable {
         self.scheduler.progress.follow(state.record, by: self.planner)
         let now = clocks.now(for: state.record)
         try Task.checkCancellation()
-        guard var run = self.planner.owedRun(in: state, at: now, awaited: self.time), run.time == self.time,
+        self.scheduler.restarts.noteLock(at: state.record, now: now)
+        var planner = self.planner
+        self.scheduler.restarts.apply(to: &planner)
+        guard var run = planner.owedRun(in: state, at: now, awaited: self.time), run.time == self.time,
             !self.background.isStopping
         else { return nil }
 
@@ -336,7 +339,7 @@ final class RunOperation: Sendable {
 
     // MARK: - An end without the lock
 
-    /// Writes an end that could not be written before the lock was lost, unless another process has the lock by now.
+    /// Writes an end that could not be written before the lock was lost, unless another process runs the job by now.
     private func recordAfterLoss() async {
         guard let run = self.unrecorded else { return }
         defer { self.reportIfUnrecorded() }
@@ -348,7 +351,7 @@ final class RunOperation: Sendable {
         planner.lastEnded = run
         await self.insist {
             if try await self.recorder.write(ended, under: self.lease) != nil { return true }
-            return try await self.recorder.reconcileIfFree(by: planner)
+            return try await self.recorder.reconcileIfFree(by: planner, within: RestartGuard.delay)
         } while: {
             self.now < deadline
         }

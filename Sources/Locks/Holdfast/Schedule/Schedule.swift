@@ -40,7 +40,8 @@ public struct Schedule: Sendable, Hashable {
         let words = text.split(separator: " ")
         guard let last = words.last else { return nil }
         if words[0] == "every" { return Int64(last.dropLast()).flatMap { try? .interval(.seconds($0)) } }
-        return try? .cron(words.dropLast().joined(separator: " "), in: String(last))
+        // A stored line may have a step that is refused today.
+        return try? Schedule(line: words.dropLast().joined(separator: " "), timeZone: String(last))
     }
 
     /// Runs at equal intervals, counted from 1970-01-01 00:00 UTC: every 300 seconds is at :00, :05, :10 and so on.
@@ -62,7 +63,8 @@ public struct Schedule: Sendable, Hashable {
     /// Runs at the times of a crontab line: `minute hour day month weekday`.
     ///
     /// Lists (`1,15`), ranges (`mon-fri`), steps (`*/10`), names of months and weekdays, and `@hourly`, `@daily`,
-    /// `@weekly`, `@monthly` and `@yearly` work as in Vixie cron. The day `L` is the last of its month.
+    /// `@weekly`, `@monthly` and `@yearly` work as in Vixie cron. The day `L` is the last of its month. A step that is longer
+    /// than its field, such as `*/90` in the minutes, is refused; use ``interval(_:)``.
     /// When the clocks of the time zone change, a time that
     /// is left out comes after the gap, and one that comes twice counts once, unless the hour is `*`.
     ///
@@ -72,8 +74,19 @@ public struct Schedule: Sendable, Hashable {
     /// - Returns: The schedule.
     /// - Throws: ``LockError`` with code ``LockError/Code/invalidArgument`` that says what is wrong.
     public static func cron(_ line: String, in timeZone: String = "UTC") throws(LockError) -> Schedule {
-        let text = "\(line) \(timeZone)".split(whereSeparator: \.isWhitespace).joined(separator: " ")
-        return Schedule(rule: .cron(try CronExpression(line), try TimeZoneRules(name: timeZone)), text: text)
+        let schedule = try Schedule(line: line, timeZone: timeZone)
+        try CronExpression.checkSteps(in: line)
+        return schedule
+    }
+
+    private init(rule: Rule, text: String) {
+        self.rule = rule
+        self.text = text
+    }
+
+    private init(line: String, timeZone: String) throws(LockError) {
+        self.rule = .cron(try CronExpression(line), try TimeZoneRules(name: timeZone))
+        self.text = "\(line) \(timeZone)".split(whereSeparator: \.isWhitespace).joined(separator: " ")
     }
 
     /// The first time after a date, or `nil` if there is none.

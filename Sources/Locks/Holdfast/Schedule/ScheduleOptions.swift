@@ -12,25 +12,25 @@ public struct ScheduleOptions: Sendable, Hashable {
     ///
     /// A run that reaches the limit is cancelled and counts as failed. Until then it is not overdue.
     public var atMost: Duration?
-    /// Whether this process continues with the next time after a run that failed.
+    /// Whether this process continues with the next time after a run that failed; `true` by default.
     ///
-    /// The error is then reported to a ``JobObserver``, or without an observer on standard error. Otherwise
-    /// `runScheduled` throws it.
+    /// The error is reported to a ``JobObserver``, or without an observer on standard error. With `false`, the job ends
+    /// in this process: `runScheduled` throws the error, and `schedule` logs it.
     public var continuesAfterFailure: Bool
     /// How often a run that has failed or reached ``atMost`` is tried again, with the same ``ScheduledRun/time``; 0 to 1,000.
     ///
     /// Any process makes the retry, also after a deployment. An attempt whose process has died counts too. Later times
     /// wait for the retries as they do for a run in progress.
-    public var retries = 0
+    public var retries: Int
     /// The pause before the first retry, at most 24 hours.
     ///
     /// It doubles with each further one, up to an hour.
-    public var retryDelay: Duration = .seconds(30)
-    /// How long a run may go on at a shutdown before it is cancelled; 10 s by default, and at most 24 hours.
+    public var retryDelay: Duration
+    /// How long a run may go on before it is cancelled; 10 s by default, and at most 24 hours.
     ///
-    /// It applies to the shutdown of a `HoldfastService`. Unless it is zero, `runScheduled` also returns at the graceful
-    /// shutdown of its service group. The cancellation of its task always cancels the run at once.
-    public var gracePeriod: Duration = .seconds(10)
+    /// It applies to the shutdown of a `HoldfastService` or of a service group, and to ``LockService/unschedule(_:)``.
+    /// The cancellation of the task of `runScheduled` cancels the run at once.
+    public var gracePeriod: Duration
     /// How long after its time a run may still begin, from 1 s to 366 days; `nil` for what ``missed`` says.
     ///
     /// Of several missed times, only the last one runs. A job that the store has never known owes no time from before its
@@ -44,43 +44,40 @@ public struct ScheduleOptions: Sendable, Hashable {
     /// How many seconds after its time a run may begin.
     var window: Int64 { self.missedWindow?.components.seconds ?? self.missed.reach }
 
+    /// How many seconds before its first start a time of a new job may be.
+    var windowOfNewJob: Int64 { min(self.window, (self.missed == .runLast ? MissedRuns.runLast : .skip).reach) }
+
+    /// The window on a store without records, which cannot tell a new job from one that has missed a time.
+    var windowWithoutRecord: Int64 {
+        min(self.missedWindow == nil ? self.windowOfNewJob : self.window, MissedRuns.runLast.reach)
+    }
+
     /// Creates options.
     ///
     /// - Parameters:
     ///   - missed: What to do about times at which no process could run the job.
+    ///   - missedWindow: How long after its time a run may still begin; `nil` for what `missed` says.
     ///   - lease: The lease of the job's lock; `nil` for the configured lease.
     ///   - atMost: The longest time for a run, or `nil` for no limit.
     ///   - continuesAfterFailure: Whether this process continues with the next time after a run that failed.
-    public init(
-        missed: MissedRuns = .skip,
-        lease: Duration? = nil,
-        atMost: Duration? = nil,
-        continuesAfterFailure: Bool = false
-    ) {
-        self.missed = missed
-        self.lease = lease
-        self.atMost = atMost
-        self.continuesAfterFailure = continuesAfterFailure
-    }
-
-    /// Creates options with retries, a grace period or a window for missed times.
-    ///
-    /// - Parameters:
-    ///   - missedWindow: How long after its time a run may still begin; `nil` for a minute.
-    ///   - atMost: The longest time for a run, or `nil` for no limit.
     ///   - retries: How often a run that has failed is tried again.
     ///   - retryDelay: The pause before the first retry.
     ///   - gracePeriod: How long a run may go on at a shutdown.
-    @_disfavoredOverload
     public init(
+        missed: MissedRuns = .runRecent,
         missedWindow: Duration? = nil,
+        lease: Duration? = nil,
         atMost: Duration? = nil,
+        continuesAfterFailure: Bool = true,
         retries: Int = 0,
         retryDelay: Duration = .seconds(30),
         gracePeriod: Duration = .seconds(10)
     ) {
-        self.init(missed: .skip, atMost: atMost)
+        self.missed = missed
         self.missedWindow = missedWindow
+        self.lease = lease
+        self.atMost = atMost
+        self.continuesAfterFailure = continuesAfterFailure
         self.retries = retries
         self.retryDelay = retryDelay
         self.gracePeriod = gracePeriod

@@ -28,18 +28,20 @@ struct ScheduledJob: Sendable {
     /// Checks the settings, and returns the schedule of this process.
     func prepare(_ work: @escaping Work) throws(LockError) -> BackgroundJob {
         try self.options.check()
+        try self.engine.checkNotStopped()
         _ = try self.completionRecord(of: Int64(self.clock()))
         try self.locks.engine.check(self.lockOptions, for: self.name)
         let background = BackgroundWork("schedule", of: self.name, in: self.locks.engine)
-        return BackgroundJob(work: background, gracePeriod: self.options.gracePeriod) {
-            try await Scheduler(of: self, as: background, work: work).run()
+        return BackgroundJob(work: background) {
+            try await self.locks.schedules.run(self, as: background) {
+                try await Scheduler(of: self, as: background, work: work).run()
+            }
         }
     }
 
-    /// Runs the job whenever it is time, until the task is cancelled.
+    /// Runs the job whenever it is time, until it is stopped or the task is cancelled.
     func run(_ work: @escaping Work) async throws {
         let job = try self.prepare(work)
-        guard self.options.gracePeriod > .zero else { return try await job.run() }
         try await runService(job.run) { job.work.stop(withService: false) }
     }
 
@@ -50,7 +52,7 @@ struct ScheduledJob: Sendable {
 
     /// The record that one time is completed, such as `nightly/2026-12-18T03:00:00Z`.
     func completionRecord(of time: Int64) throws(LockError) -> CompletionRecord {
-        let window = min(self.options.window, MissedRuns.runLast.reach)
+        let window = self.options.windowWithoutRecord
         let retention = Duration.seconds(window + JobPlanner.outageAllowance + JobClock.tolerance)
         return try CompletionRecord(
             of: self.name,

@@ -44,18 +44,23 @@ public struct NonRetryableError: Error, CustomStringConvertible, CustomDebugStri
 
 /// What to do about times of a schedule at which no process was running, or at which the previous run had not ended.
 public enum MissedRuns: Sendable, Hashable {
-    /// Skip them; a time counts as missed after a minute.
-    case skip
+    /// Run the job once for the last of them, if it is less than an hour ago; the default.
+    ///
+    /// A new job owes no time from before its start, except one of the last minute.
+    case runRecent
     /// Run the job once for the last of them, if it is less than 23 hours ago.
     ///
     /// This applies to the first start of a new job too. A changed schedule makes up only for a time that the
     /// former one has missed.
     case runLast
+    /// Skip them; a time counts as missed after a minute.
+    case skip
 
     /// How long after its time a run may begin, in seconds.
     var reach: Int64 {
         switch self {
         case .skip: 60
+        case .runRecent: 60 * 60
         case .runLast: 23 * 60 * 60
         }
     }

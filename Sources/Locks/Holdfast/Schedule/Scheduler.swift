@@ -44,6 +44,7 @@ final class Scheduler: Sendable {
     let background: BackgroundWork
     let recorder: JobRecorder
     let progress: JobProgress
+    let restarts: RestartGuard
     /// Whether this process holds the lock for a run.
     private let isWorking = Atomic(false)
     private let request = Wakeup()
@@ -56,6 +57,7 @@ final class Scheduler: Sendable {
         self.background = background
         self.recorder = JobRecorder(of: job, as: background)
         self.progress = JobProgress(of: job)
+        self.restarts = RestartGuard(of: job)
     }
 
     /// Runs the job whenever it is owed, until the task is cancelled, the work is stopped or no time is left.
@@ -69,7 +71,10 @@ final class Scheduler: Sendable {
             }
             group.addTask {
                 try? await self.engine.jobRequests.watch(self.job.name, in: self.engine) {
-                    if JobRecord($0).request?.openUntil != nil { self.request.wake(.signal) }
+                    let record = JobRecord($0)
+                    if record.request?.openUntil != nil || self.recorder.hasSeenLaterRun(than: record) {
+                        self.request.wake(.signal)
+                    }
                 }
                 return nil
             }
@@ -84,16 +89,17 @@ final class Scheduler: Sendable {
             }
             return failure
         }
+        if self.background.isUnscheduled { self.progress.reportEnd() }
         await self.recorder.fallback.awaitCopy()
         if let failure { throw failure }
     }
 
     private func awaitEndOfGracePeriod() async {
-        _ = await self.background.stopRequest.wait()
+        var reasons = await self.background.stopRequest.wait()
         guard self.isWorking.load(ordering: .sequentiallyConsistent) else { return }
-        // A second request ends it early.
         let clock = self.engine.clock
-        _ = await self.background.stopRequest.wait(until: clock.now + self.job.options.gracePeriod, on: clock)
+        let end = clock.now + self.job.options.gracePeriod
+        while reasons == .stopped { reasons = await self.background.stopRequest.wait(until: end, on: clock) }
     }
 
     private func loop() async throws {
@@ -133,22 +139,32 @@ final class Scheduler: Sendable {
         self.progress.reportMissed(in: read, by: memory.planner, at: now, error: memory.obstacle.take())
         try await self.recorder.announceIfBlocked(state, at: now)
 
+        self.restarts.apply(to: &memory.planner)
         if let run = memory.planner.owedRun(in: state, at: now) {
             return try await self.standBy(for: run.time, with: &memory)
         }
-        if state.record.content != read.stored?.content { try await self.recorder.reconcileIfFree(by: memory.planner) }
+        if state.record.content != read.stored?.content {
+            // The others are about to restart a run of which only this process knows the end.
+            let hasUnrecordedEnd = read.record.unfinishedRun != nil && state.record.unfinishedRun == nil
+            try await self.recorder.reconcileIfFree(
+                by: memory.planner,
+                within: hasUnrecordedEnd ? RestartGuard.delay : nil
+            )
+        }
         return memory.planner.nextLook(in: state, after: now).map(Step.sleep) ?? .end(nil)
     }
 
     private func read(into memory: inout Memory) async throws -> JobState {
         let asked = self.engine.now
         let state = try await self.engine.jobLooks.run { try await self.recorder.read() }
+        if memory.state == nil { try await self.restarts.noteFirstLook(at: state) }
         let time = self.job.time
         let now = time.now(for: state.record)
         if memory.state == nil { memory.planner.start += Int64(now - time.host) }
         memory.planner.start = min(memory.planner.start, Int64(now))
         if asked.duration(to: self.engine.now) > self.engine.configuration.outageTimeout {
             memory.planner.lastOutage = now
+            self.restarts.noteOutage()
         }
         memory.state = state
         if state.notes.pause == nil { memory.planner.lag = time.agrees ? max(0, (time.store ?? now) - now) : 0 }
@@ -205,13 +221,14 @@ final class Scheduler: Sendable {
         var state = memory.state ?? JobState()
         memory.planner.lastOutage = now
         memory.obstacle = error
+        self.restarts.noteOutage()
         if let ended = memory.planner.lastEnded { state.record.end(ended, of: self.job.schedule) }
         self.progress.reportMissed(in: state, by: memory.planner, at: now, error: error)
     }
 
     private func now(in memory: Memory) -> Double { self.job.time.now(for: memory.state?.record ?? JobRecord()) }
 
-    /// Sleeps until the next look at most, or until an operator asks for a run.
+    /// Sleeps until the next look at most, or until an operator asks for a run or the record goes back.
     private func sleep(for duration: Duration) async {
         let clock = self.engine.clock
         let end = min(clock.now.advanced(by: duration), clock.nextRoutine(after: Self.lookInterval))

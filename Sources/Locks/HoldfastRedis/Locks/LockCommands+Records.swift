@@ -33,13 +33,29 @@ extension LockCommands {
     }
 
     /// Reads the records of one or more schedules, in order; on a cluster, all must be in one slot.
-    func jobs(named names: [Resource]) -> RedisCommand<[StoredJob?]> {
+    ///
+    /// With `byScript`, the read takes the way of the write through a proxy. A list needs no right to run scripts, and a
+    /// cluster finds the records by their slot.
+    func jobs(named names: [Resource], byScript: Bool) -> RedisCommand<[StoredJob?]> {
         let keys = names.map { self.keys(of: $0) }
-        return RedisCommand(destination: keys.first.map { .slot($0.slot) } ?? .any) { encoder, _ in
-            encoder.command(["MGET"] + keys.map(\.job))
+        return RedisCommand(destination: keys.first.map { .slot($0.slot) } ?? .any) { encoder, isKnown in
+            guard byScript, let first = keys.first else { return encoder.command(["MGET"] + keys.map(\.job)) }
+            LockScripts.readJobs.begin(&encoder, keys: keys.count + 1, arguments: 0, isKnown: isKnown)
+            encoder.part(first.lock)
+            for key in keys { encoder.part(key.job) }
         } read: { answer throws(LockError) in
-            try ScriptReplies.elements(answer.reply, atLeast: names.count).map { $0.text.flatMap(StoredJob.init) }
+            try ScriptReplies.elements(answer.reply, atLeast: names.count).map(Self.job)
         }
+    }
+
+    /// Reads one element of a reply, in whose place a proxy puts the error of its server.
+    private static func job(in element: RedisReply) throws(LockError) -> StoredJob? {
+        if element == .null { return nil }
+        if case .error(let line) = element {
+            throw LockError(.storeUnavailable, "the record of a schedule was not read: \(line)")
+        }
+        guard let text = element.text else { throw ScriptReplies.unreadable }
+        return StoredJob(text: text)
     }
 }
 

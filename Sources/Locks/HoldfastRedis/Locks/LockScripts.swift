@@ -46,6 +46,7 @@ package enum LockScripts {
         arguments: 0
     )
     static let job = RedisScript(text(PackageResources.job_lua), keys: 2, arguments: 3)
+    static let readJobs = RedisScript(text(PackageResources.read_jobs_lua), keys: 2, arguments: 0)
     static let done = RedisScript(text(PackageResources.done_lua), keys: 1, arguments: 1)
 
     private static func single(_ script: [UInt8], with functions: String = "", arguments: Int) -> RedisScript {

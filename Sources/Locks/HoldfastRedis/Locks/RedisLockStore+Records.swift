@@ -46,9 +46,16 @@ extension RedisLockStore: JobStore {
     }
 
     package func jobs(named names: [Resource]) async throws -> [Resource: StoredJob] {
+        let isCluster = if case .cluster = self.servers { true } else { false }
+        return try await self.jobs(named: names, byScript: !isCluster)
+    }
+
+    private func jobs(named names: [Resource], byScript: Bool) async throws -> [Resource: StoredJob] {
         var jobs: [Resource: StoredJob] = [:]
         for some in names.chunked(by: LockCommands.locksPerSurvey) {
-            let records = try await self.perSlot(some, resource: \.self) { self.commands.jobs(named: $0) }
+            let records = try await self.perSlot(some, resource: \.self) {
+                self.commands.jobs(named: $0, byScript: byScript)
+            }
             for (name, record) in zip(some, records) { jobs[name] = record }
         }
         return jobs
@@ -62,7 +69,7 @@ extension RedisLockStore: JobStore {
         var jobs: [Resource: StoredJob] = [:]
         for master in try await self.masters() {
             let names = try await self.client.jobNames(with: self.commands, on: .master(master))
-            jobs.merge(try await self.jobs(named: Array(names))) { $1 }
+            jobs.merge(try await self.jobs(named: Array(names), byScript: false)) { $1 }
         }
         return jobs
     }

@@ -117,21 +117,25 @@ extension RedisQuorumLockStore: JobStore {
             }
         }
         guard self.nodes.count - failures.count >= self.needed else { throw failures[0] }
-        return try await self.jobs(named: Array(names))
+        return try await self.jobs(named: Array(names), byScript: false)
     }
 
     package func jobs(named names: [Resource]) async throws -> [Resource: StoredJob] {
+        try await self.jobs(named: names, byScript: true)
+    }
+
+    private func jobs(named names: [Resource], byScript: Bool) async throws -> [Resource: StoredJob] {
         var jobs: [Resource: StoredJob] = [:]
         for some in names.chunked(by: LockCommands.locksPerSurvey) {
-            jobs.merge(try await self.newestJobs(named: some)) { $1 }
+            jobs.merge(try await self.newestJobs(named: some, byScript: byScript)) { $1 }
         }
         return jobs
     }
 
-    private func newestJobs(named names: [Resource]) async throws -> [Resource: StoredJob] {
+    private func newestJobs(named names: [Resource], byScript: Bool) async throws -> [Resource: StoredJob] {
         let commands = self.nodes[0].commands
         let answers = try await self.askAll { node, done in
-            node.run(for: names, command: { commands.jobs(named: $0) }, done: done)
+            node.run(for: names, command: { commands.jobs(named: $0, byScript: byScript) }, done: done)
         } isDecided: { replies in
             // Servers that have no record at all may have lost it.
             Set(replies).count == 1 && replies[0].contains { $0 != nil }

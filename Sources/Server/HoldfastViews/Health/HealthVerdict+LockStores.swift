@@ -10,14 +10,24 @@ extension HealthVerdict {
         for process in processes {
             if let store = process.lockStore { users[store, default: []].append(process) }
         }
+        // A process with several services has a report for each.
+        let services = Dictionary(grouping: processes, by: \.name)
+        func lacks(_ store: LockStoreIdentity, in process: ProcessReport) -> Bool {
+            !services[process.name, default: []].contains {
+                $0.id != process.id && $0.lockStore?.differs(from: store) == false
+            }
+        }
         let stores = users.sorted { $0.value[0].name < $1.value[0].name }
         var found: [HealthProblem] = []
         for (index, one) in stores.enumerated() {
             for other in stores[(index + 1)...] where one.key.differs(from: other.key) {
-                let programs = Set(other.value.map(\.program))
-                let replica = one.value.first { programs.contains($0.program) }
-                let first = replica ?? one.value[0]
-                let second = other.value.first { $0.program == first.program } ?? other.value[0]
+                let these = one.value.filter { lacks(other.key, in: $0) }
+                let those = other.value.filter { lacks(one.key, in: $0) }
+                let programs = Set(those.map(\.program))
+                let replica = these.first { programs.contains($0.program) }
+                guard let first = replica ?? these.first,
+                    let second = those.first(where: { $0.program == first.program }) ?? those.first
+                else { continue }
                 var problem = HealthProblem(
                     .storeUnsafe,
                     of: .store,

@@ -66,7 +66,7 @@ package struct BenchHeld: Sendable {
                 group.addTask {
                     var leases: [Lease] = []
                     for number in stride(from: task, to: self.count, by: Self.tasks) {
-                        leases.append(try await service.acquire(try Resource("holdfast-bench/\(run)/\(number)")))
+                        leases.append(try await service.acquire(Resource("holdfast-bench/\(run)/\(number)")))
                     }
                     return leases
                 }

@@ -75,7 +75,7 @@ package struct BenchWorkers: Sendable {
     /// Opens connections and loads scripts before the measurement.
     private func warmUp(_ services: [LockService]) async throws {
         for (index, worker) in self.workers.enumerated() {
-            let resource = try self.workload.resource(of: worker, run: "\(self.run)-warm")
+            let resource = self.workload.resource(of: worker, run: "\(self.run)-warm")
             let mode = self.workload.mode(of: worker, cycle: 0)
             try await services[index % services.count].acquire(resource, mode: mode).release()
         }
@@ -93,7 +93,7 @@ package struct BenchWorkers: Sendable {
 
     private func log(of worker: Int, _ service: LockService, until end: Int64) async -> BenchLog {
         var log = BenchLog(worker: worker)
-        guard let resource = try? self.workload.resource(of: worker, run: self.run) else { return log }
+        let resource = self.workload.resource(of: worker, run: self.run)
         var asked = BootTime.now
         var cycle = 0
         var options = LockOptions()

@@ -57,8 +57,7 @@ package enum BenchWorkload: String, Sendable, CaseIterable {
     ///   - worker: The number of the worker.
     ///   - run: A unique name of this run.
     /// - Returns: The resource.
-    /// - Throws: `LockError` if `run` cannot be a part of a name.
-    package func resource(of worker: Int, run: String) throws -> Resource {
-        try Resource("holdfast-bench/\(run)/\(self.isContended ? "one" : String(worker))")
+    package func resource(of worker: Int, run: String) -> Resource {
+        Resource("holdfast-bench/\(run)/\(self.isContended ? "one" : String(worker))")
     }
 }

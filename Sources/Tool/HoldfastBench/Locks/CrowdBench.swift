@@ -98,7 +98,7 @@ package struct CrowdBench: Sendable {
     // MARK: - One more
 
     private func hold() async throws -> Cycles {
-        let lock = try Resource("holdfast-bench/\(self.run)/held")
+        let lock = Resource("holdfast-bench/\(self.run)/held")
         return await self.cycles(beside: self.crowd(on: lock, .shared)) {
             let request = self.request(lock, mode: .shared)
             guard case .granted = try await self.store.acquire(request) else {
@@ -109,7 +109,7 @@ package struct CrowdBench: Sendable {
     }
 
     private func wait() async throws -> Cycles {
-        let lock = try Resource("holdfast-bench/\(self.run)/awaited")
+        let lock = Resource("holdfast-bench/\(self.run)/awaited")
         let holder = self.request(lock, mode: .exclusive)
         _ = try await self.store.acquire(holder)
         let cycles = await self.cycles(beside: self.crowd(on: lock, .exclusive)) {

@@ -46,10 +46,13 @@ struct Logs {
             }
         }
         let failure = /job.outcome=(?:failed|timedOut) job.time=(\S+) lock.resource=(\S+)/
+        let interruption = /job.outcome=interrupted job.time=(\S+) lock.resource=(\S+)/
         for log in try FileManager.default.contentsOfDirectory(atPath: self.directory) where log.hasPrefix("replica") {
             for line in try lines(of: "\(self.directory)/\(log)") {
                 if line.contains("scheduled job"), let match = line.firstMatch(of: failure) {
                     try history.failedRuns[String(match.2), default: []].insert(Self.time(match.1))
+                } else if line.contains("scheduled job"), let match = line.firstMatch(of: interruption) {
+                    try history.interruptedRuns[String(match.2), default: []].insert(Self.time(match.1))
                 } else if line.contains("lock lost while in use") {
                     let loss = try History.LostLock(
                         resource: String(line.firstMatch(of: /lock.resource=(\S+)/)?.1 ?? ""),

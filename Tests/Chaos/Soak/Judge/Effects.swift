@@ -84,10 +84,14 @@ extension Judge {
         }
     }
 
-    /// Finds runs that found their result; a run can start late, so any fault in the next lease may have interrupted it.
+    /// Finds runs that found their result, which only the death of a replica or the loss of the lock during the work excuses.
     private func repeats(of job: String) -> [Finding] {
         (self.history.repeatedRuns[job] ?? []).map { time in
-            let wasInterrupted = !self.faults(during: time...time + Shop.lease).isEmpty
+            let commit = self.history.commits[job]?[time] ?? time
+            let faults = self.faults(during: commit...commit + Self.timeToReact)
+            let hasDied = faults.contains { if case .kill = $0.kind { true } else { false } }
+            let hasLostLock = !faults.isEmpty && self.history.interruptedRuns[job]?.contains(time) == true
+            let wasInterrupted = hasDied || hasLostLock
             let event = Event("\(job) runs a second time for this time", at: time)
             return Finding(
                 "a run that has committed is repeated",

@@ -190,6 +190,8 @@ struct History: Sendable {
     var repeatedRuns: [String: [Double]] = [:]
     /// The times for which a replica has logged that a job failed or timed out.
     var failedRuns: [String: Set<Double>] = [:]
+    /// Those for which a replica has logged that a run was interrupted, as by the loss of its lock.
+    var interruptedRuns: [String: Set<Double>] = [:]
     /// The last answer of `holdfast jobs` for each job: when it was asked, the open times, and how many it only counts.
     var openTimes: [String: (askedAt: Double, listed: Set<Double>, unlisted: Int)] = [:]
     var heartbeats: [Heartbeat] = []

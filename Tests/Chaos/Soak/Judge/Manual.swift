@@ -36,7 +36,7 @@ enum Manual: CaseIterable, Sendable {
         case .loadLease: ("Cache/Sharing.md", "If that process dies, another one takes over within `loadLease` (5 s)")
         case .deadHolder: ("Stores/PostgreSQL.md", "A dead holder blocks others for the rest of its lease")
         case .skippedTime:
-            ("Locks/Jobs.md", "A time is missed if no replica is up, or if the previous run is still in progress")
+            ("Locks/Jobs.md", "Of several times that pass during the previous run, only the last one runs")
         case .pool: ("Stores/PostgreSQL.md", "Allow for one further backend of each process")
         case .remainsOfLock: ("Operations/Production.md", "a row for about 10 s, and one for a minute")
         case .removedKey: ("Operations/Production.md", "A removed key stays in the store for about an hour")

@@ -12,13 +12,14 @@ extension Shop.Batch: Hummingbird.ResponseEncodable, Hummingbird.ResponseGenerat
 final class Restocking: Sendable {
     private let locks: LockService
     /// The semaphore, unless the store has none.
-    private let workers: Semaphore?
+    private let workers: DistributedSemaphore?
     private let grantedReads = Atomic(0)
 
     init(locks: LockService) throws {
         self.locks = locks
         let hasSemaphores = locks.capabilities.modes.contains(.permit)
-        self.workers = hasSemaphores ? try Semaphore("shop/workers", permits: Shop.Batch.permits, on: locks) : nil
+        self.workers =
+            hasSemaphores ? try DistributedSemaphore("shop/workers", permits: Shop.Batch.permits, on: locks) : nil
     }
 
     func addRoutes(to router: Router<BasicRequestContext>) {

@@ -22,7 +22,7 @@ struct ClusterMoveTests {
         var names: [Resource] = []
         var number = 0
         while names.count < count {
-            if RedisSlot(of: "n\(number)") == slot { names.append(try Resource("n\(number)")) }
+            if RedisSlot(of: "n\(number)") == slot { names.append(Resource("n\(number)")) }
             number += 1
         }
         return names

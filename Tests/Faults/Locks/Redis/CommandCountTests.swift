@@ -85,7 +85,7 @@ struct CommandCountTests {
         let server = try await RedisServer()
         let store = try RedisLockStore(url: server.calm)
         let signals = Signals(of: store)
-        let requests = try (0..<1000).map { Make.request(try Resource("r\($0)"), lease: .seconds(30)) }
+        let requests = (0..<1000).map { Make.request(Resource("r\($0)"), lease: .seconds(30)) }
         for request in requests { #expect(try await store.acquire(request).token != nil) }
         // Makes the store listen.
         #expect(try await store.acquire(Make.request("r0")).queued != nil)
@@ -142,7 +142,7 @@ struct CommandCountTests {
     func `many locks are acquired at once with few commands`() async throws {
         let server = try await RedisServer()
         let store = try RedisLockStore(url: server.calm)
-        let requests = try (0..<64).map { Make.request(try Resource("lock\($0)")) }
+        let requests = (0..<64).map { Make.request(Resource("lock\($0)")) }
         // The scripts are known, and messages on their way.
         let first = Make.request("first")
         _ = try await store.acquire(first)

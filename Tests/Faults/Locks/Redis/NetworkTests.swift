@@ -51,7 +51,7 @@ struct NetworkTests {
             try await self.warm(locks, way)
             var leases: [Lease] = []
             for number in 0..<20 {
-                leases.append(try await locks.acquire(try Resource("cut/\(number)"), lease: .seconds(2)))
+                leases.append(try await locks.acquire(Resource("cut/\(number)"), lease: .seconds(2)))
             }
             for proxy in way.proxies { proxy.hold() }
             let late = try await withThrowingTaskGroup(of: Duration.self) { group in
@@ -107,7 +107,7 @@ struct NetworkTests {
                 for task in 0..<20 {
                     group.addTask {
                         for round in 0..<2 {
-                            let name = try Resource("slow/\(task)/\(round)")
+                            let name = Resource("slow/\(task)/\(round)")
                             let asked = ContinuousClock.now
                             // An error says that it was too late for a majority to know the token.
                             let lease = try? await locks.tryAcquire(name, lease: how.lease)

@@ -121,7 +121,7 @@ struct QuorumFaultTests {
         defer { for server in servers.prefix(2) { server.resume() } }
         var granted = 0
         for number in 0..<200 {
-            let request = Make.request(try Resource("x/\(number)"), contention: .fail)
+            let request = Make.request(Resource("x/\(number)"), contention: .fail)
             guard (try? await store.acquire(request).token) != nil else { continue }
             granted += 1
             #expect(try await store.release(request.key) == .released)
@@ -174,7 +174,7 @@ struct QuorumFaultTests {
             try await eventually("an orphan is left, round \(round)") { try hung.execute("EXISTS", "x") == "0" }
             // Connected again, so that the next round finds three.
             try await eventually("no connection, round \(round)") {
-                let probe = Make.request(try Resource("probe/\(round)"))
+                let probe = Make.request(Resource("probe/\(round)"))
                 for store in [a, b] { _ = try await store.acquire(probe) }
                 let isThere = try hung.execute("EXISTS", "probe/\(round)") == "1"
                 for store in [a, b] { _ = try await store.release(probe.key) }

@@ -112,7 +112,7 @@ struct QuorumJobTests {
             for round in 0..<rounds {
                 group.addTask {
                     try await Task.sleep(until: start.advanced(by: .milliseconds(100 * round)))
-                    let name = try Resource("job-\(round)")
+                    let name = Resource("job-\(round)")
                     do {
                         let lease =
                             limit == nil

@@ -43,7 +43,7 @@ struct QuorumRowTests {
         try await measure("the 99th percentile of the grants", within: timeout * 2) {
             var times: [Duration] = []
             for number in 0..<200 {
-                let request = Make.request(try Resource("x/\(number)"), contention: .fail)
+                let request = Make.request(Resource("x/\(number)"), contention: .fail)
                 let start = ContinuousClock.now
                 if (try? await store.acquire(request).token) != nil { times.append(start.duration(to: .now)) }
                 _ = try? await store.release(request.key)
@@ -67,7 +67,7 @@ struct QuorumRowTests {
             var times: [Duration] = []
             for number in 0..<5 {
                 let start = ContinuousClock.now
-                let request = Make.request(try Resource("x/\(number)"), contention: .fail)
+                let request = Make.request(Resource("x/\(number)"), contention: .fail)
                 let error = await #expect(throws: LockError.self) { try await store.acquire(request) }
                 #expect(error?.code == .storeUnavailable)
                 times.append(start.duration(to: .now))

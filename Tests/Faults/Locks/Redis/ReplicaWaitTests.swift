@@ -38,7 +38,7 @@ struct ReplicaWaitTests {
             let complaints = try await withThrowingTaskGroup(of: Set<String>.self) { group in
                 for number in 0..<askers {
                     group.addTask {
-                        let name = try Resource("n\(number)")
+                        let name = Resource("n\(number)")
                         var complaints: Set<String> = []
                         while ContinuousClock.now < end {
                             do {

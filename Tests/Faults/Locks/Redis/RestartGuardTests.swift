@@ -34,7 +34,7 @@ struct RestartGuardTests {
         for round in 0..<(4 * wanted) where outcome.rounds < wanted {
             // The holder has a bare majority: the other two are down.
             for server in servers.suffix(2) { server.kill() }
-            let held = Make.request(try Resource("x/\(round)"), lease: Self.lease)
+            let held = Make.request(Resource("x/\(round)"), lease: Self.lease)
             var sent = ContinuousClock.now
             try await eventually("the servers never count") {
                 sent = .now

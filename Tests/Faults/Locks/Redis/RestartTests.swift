@@ -162,7 +162,7 @@ struct RestartTests {
                             try await withThrowingTaskGroup(of: Void.self) { inner in
                                 for name in 0..<10 {
                                     inner.addTask {
-                                        let resource = try Resource("x/\(name)")
+                                        let resource = Resource("x/\(name)")
                                         for _ in 0..<50 {
                                             let start = ContinuousClock.now
                                             try await locks.withLock(resource, lease: .seconds(30)) { _ in

@@ -143,7 +143,7 @@ struct SentinelFailoverTests {
         #expect(try await stale.renew([renewal]) == [.renewed(revokeRequested: false)])
         await #expect(throws: LockError.self) { try await cell.write(3, fencedBy: first) }
         for round in 0..<20 {
-            let name = try Resource("double/\(round)")
+            let name = Resource("double/\(round)")
             let (theirs, ours) = (Make.request(name), Make.request(name))
             let before = try #require(try await stale.acquire(theirs).token)
             let after = try #require(try await client.acquire(ours).token, "round \(round)")
@@ -174,11 +174,11 @@ struct SentinelFailoverTests {
         return try await withThrowingTaskGroup(of: Void.self) { group in
             for number in 0..<8 {
                 let store = try RedisLockStore(url: servers.url + "?timeout=400ms")
-                #expect(try await store.acquire(Make.request(try Resource("before/\(number)"))).token != nil)
+                #expect(try await store.acquire(Make.request(Resource("before/\(number)"))).token != nil)
                 group.addTask {
                     // What was given just before is held for its lease, since the next master has it too.
                     for round in 0... {
-                        let request = Make.request(try Resource("after/\(number)/\(round)"), contention: .fail)
+                        let request = Make.request(Resource("after/\(number)/\(round)"), contention: .fail)
                         let isDown = old.pid == nil
                         let isGranted = (try? await store.acquire(request).token) != nil
                         if isGranted, isDown {

@@ -132,7 +132,7 @@ struct SentinelTests {
         }
         let time = start.duration(to: .now)
         for number in 0..<20 {
-            let name = try Resource("after/\(number)")
+            let name = Resource("after/\(number)")
             let next = Make.request(name)
             #expect(try await store.acquire(next).token != nil)
             #expect(try new.execute("EXISTS", "after/\(number)") == "1", "grant \(number) is on the stale master")

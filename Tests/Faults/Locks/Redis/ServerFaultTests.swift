@@ -315,7 +315,7 @@ struct ServerFaultTests {
         let store = try RedisLockStore(url: server.url + "?timeout=20s")
         for round in 0..<10 {
             try server.execute("SCRIPT", "FLUSH")
-            let requests = try (0..<20).map { Make.request(try Resource("lock\(round)-\($0)")) }
+            let requests = (0..<20).map { Make.request(Resource("lock\(round)-\($0)")) }
             try await withThrowingTaskGroup(of: AcquireReply.self) { group in
                 for request in requests { group.addTask { try await store.acquire(request) } }
                 for try await reply in group { #expect(reply.token != nil) }

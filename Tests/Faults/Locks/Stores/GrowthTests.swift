@@ -112,7 +112,7 @@ struct GrowthTests {
     ) async throws {
         try await withLockService(store: store) { locks in
             try await Self.measure(title + (usesOnce ? ", `once`" : ""), on: store, leaving: limit, usage: usage) {
-                let name = try Resource("orders/\($0)")
+                let name = Resource("orders/\($0)")
                 if usesOnce {
                     try await locks.once(name, keptFor: .seconds(1)) { _ in }
                 } else {

@@ -23,7 +23,7 @@ struct CloseTests {
             try await withThrowingTaskGroup(of: Void.self) { group in
                 for number in 0..<200 {
                     group.addTask {
-                        let request = Fixture.request(try Resource("closing/\(number % 50)"))
+                        let request = Fixture.request(Resource("closing/\(number % 50)"))
                         _ = try? await store.acquire(request)
                         ended.add(1)
                     }

@@ -172,7 +172,7 @@ struct LostAnswerTests {
         try await Fixture.running([store, observer]) {
             _ = try await Fixture.insist(store, Fixture.request("warm"))
             for round in 0..<6 {
-                let request = Fixture.request(try Resource("w\(round)/a/b/c/d/e/f/g"))
+                let request = Fixture.request(Resource("w\(round)/a/b/c/d/e/f/g"))
                 // Create and list; sync and list of the search; nine nodes on the way; the create.
                 proxy.cut(afterRequests: 14)
                 async let got = try? store.acquire(request)

@@ -54,7 +54,7 @@ struct ManyHolderTests {
     /// Takes many locks with long names, of which the last comes last.
     private static func hold(_ count: Int, _ store: ZooKeeperLockStore) async throws -> [LockRequest] {
         let tail = String(repeating: "x", count: 480)
-        let requests = try (0..<count).map { Fixture.request(try Resource("r\($0)-\(tail)")) }
+        let requests = (0..<count).map { Fixture.request(Resource("r\($0)-\(tail)")) }
         try await withThrowingTaskGroup(of: Void.self) { group in
             for part in 0..<20 {
                 group.addTask {

@@ -86,7 +86,7 @@ struct ServerLoadTests {
             _ = try await store.acquire(Fixture.request("cache/prices/warm"))
             let before = try #require(try server.number(after: "Received: ", in: "srvr"))
             for number in 0..<100 {
-                var request = try Fixture.request("cache/prices/\(number)")
+                var request = Fixture.request("cache/prices/\(number)")
                 request.contention = .fail
                 try #require(try await store.acquire(request).token != nil)
             }

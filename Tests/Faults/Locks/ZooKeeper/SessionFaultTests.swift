@@ -20,7 +20,7 @@ struct SessionFaultTests {
         let server = try await ZooKeeperServer()
         // Long enough for a lease that outlives the two thirds of a session after which the library gives a connection up.
         let store = try Fixture.store(server.hosts, "&session=10s&tick=200ms")
-        let names = try (0..<5).map { try Resource("expiry/\($0)") }
+        let names = (0..<5).map { Resource("expiry/\($0)") }
         let notices = Cell<[Duration]>([])
         try await withLockService(store: store, configuration: LockServiceConfiguration()) { locks in
             _ = try await measure(

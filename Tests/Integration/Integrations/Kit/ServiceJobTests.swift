@@ -58,6 +58,53 @@ struct ServiceJobTests {
         try Simulation(seed: 1).run(for: .seconds(4 * 86_400)) { try await self.threeNights(on: $0.clock) }
     }
 
+    @Test(arguments: [true, false], [3, 600])
+    func `a run has its grace period at a shutdown, whichever call has scheduled it`(isInTask: Bool, seconds: Int)
+        throws
+    {
+        try Simulation(seed: 1).run(for: .seconds(3600)) { simulation in
+            let clock = simulation.clock
+            let work: @Sendable (ScheduledRun) async throws -> Void = { _ in
+                let start = clock.now
+                try? await clock.sleep(for: .seconds(seconds))
+                self.steps.add("\(start.duration(to: clock.now).components.seconds)")
+            }
+            let holdfast = try HoldfastService(url: "memory:", clock: clock)
+            try await holdfast.start()
+            let schedule = try Schedule.interval(.seconds(60))
+            async let job: Void =
+                isInTask
+                ? holdfast.locks.runScheduled("job", every: schedule, work)
+                : holdfast.schedule("job", every: schedule, work)
+            try await clock.sleep(for: .seconds(1))
+            await holdfast.shutDown()
+            self.steps.add("stopped")
+            try await job
+        }
+        #expect(self.steps.all == ["\(min(seconds, 11))", "stopped"])
+    }
+
+    @Test func `a thousand tenants begin and end their jobs, and those that stay go on`() async throws {
+        try await withHoldfast(url: "memory:", clock: self.clock) { holdfast in
+            let hourly = try Schedule.cron("0 * * * *")
+            for tenant in 0..<1000 {
+                try holdfast.schedule("\(tenant)/settle", every: hourly) { _ in self.steps.add("\(tenant)") }
+            }
+            try holdfast.schedule("short", every: hourly) { _ in self.steps.add("short") }
+            try await holdfast.unschedule("short")
+            try await eventually { try await holdfast.locks.jobs().count == 1000 }
+            for tenant in 1..<1000 { try await holdfast.unschedule("\(tenant)/settle") }
+            try holdfast.schedule("7/settle", every: hourly) { _ in self.steps.add("7 again") }
+            await self.clock.elapse(.seconds(2400))
+            #expect(self.steps.all.sorted() == ["0", "7 again"])
+            #expect(try await holdfast.locks.jobs().map(\.name) == ["0/settle", "7/settle"])
+            await #expect(throws: LockError.self) { try await holdfast.runJob("8/settle") }
+
+            try holdfast.lead("leader") { _ in }
+            #expect(await lockErrorCode { try await holdfast.unschedule("leader") } == .invalidArgument)
+        }
+    }
+
     @Test("Jobs stop first, while locks and caches still work")
     func order() async throws {
         let holdfast = try HoldfastService(url: "memory:", clock: self.clock)

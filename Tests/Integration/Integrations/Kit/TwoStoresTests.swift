@@ -163,6 +163,57 @@ struct TwoStoresTests {
         }
     }
 
+    /// The codes with which a rate limit, a latch and `once` fail.
+    private func refusals(on locks: LockService) async -> [LockError.Code?] {
+        [
+            await lockErrorCode { _ = try await locks.rateLimiter("sms", 1, per: .seconds(600)).tryAcquire() },
+            await lockErrorCode { try await CountDownLatch("import", count: 2, on: locks).countDown() },
+            await lockErrorCode { try await locks.once("refund", keptFor: .seconds(600)) { _ in } },
+        ]
+    }
+
+    @Test func `the second store keeps the rate limits, latches and records that ZooKeeper cannot`() async throws {
+        let locks = try await self.url(ofZooKeeperAt: SharedServers.zooKeeper.value.port)
+        let caches = try await RedisSandbox().url()
+        try await withHoldfast(url: locks, cachesURL: caches) {
+            #expect(await self.refusals(on: $0.locks) == [nil, nil, nil])
+        }
+        try await withHoldfast(url: locks, cachesURL: caches) { holdfast in
+            let locks = holdfast.locks
+            #expect(try await !locks.rateLimiter("sms", 1, per: .seconds(600)).tryAcquire().isAllowed)
+            #expect(try await CountDownLatch("import", count: 2, on: locks).remaining() == 1)
+            #expect(try await locks.once("refund", keptFor: .seconds(600)) { _ in true } == nil)
+            let holders = try await locks.once("other", keptFor: .seconds(600)) { _ in
+                try await locks.holders(of: "other")
+            }
+            #expect(holders?.count == 1)
+        }
+    }
+
+    @Test func `a second store of one machine, or none, keeps none of them`() async throws {
+        let locks = try await self.url(ofZooKeeperAt: SharedServers.zooKeeper.value.port)
+        let directory = try TemporaryDirectory.make(prefix: "holdfast-second-")
+        defer { TemporaryDirectory.remove(directory) }
+        for caches in ["file:\(directory)", "memory:", locks] {
+            try await withHoldfast(url: locks, cachesURL: caches) { holdfast in
+                #expect(await self.refusals(on: holdfast.locks) == [.unsupported, .unsupported, .unsupported])
+            }
+        }
+    }
+
+    @Test func `a second store that evicts refuses them, and its caches go on`() async throws {
+        let locks = try await self.url(ofZooKeeperAt: SharedServers.zooKeeper.value.port)
+        let server = try await RedisServer()
+        defer { server.kill() }
+        try server.execute("CONFIG", "SET", "maxmemory", "100mb", "maxmemory-policy", "allkeys-lru")
+        try await withHoldfast(url: locks, cachesURL: server.url) { holdfast in
+            #expect(await self.refusals(on: holdfast.locks) == [.storeRefused, .storeRefused, .storeRefused])
+            let price = try await self.prices(in: holdfast.caches).value(for: "tea") { 2 }
+            #expect(price == 2)
+            #expect(holdfast.failure == nil)
+        }
+    }
+
     @Test func `while ZooKeeper is silent, one process still loads a key for all`() async throws {
         let proxy = try await FaultProxy(to: SharedServers.zooKeeper.value.port, isFramed: false)
         let locks = self.url(ofZooKeeperAt: proxy.port)

@@ -33,7 +33,7 @@ struct WebServiceTests {
 
     @Test func `an optional id names the same lock`() throws {
         let id: Int? = 7
-        #expect(try Resource("orders/\(id)") == "orders/7")
+        #expect(Resource("orders/\(id)") == "orders/7")
     }
 
     @Test func `an older release renews and expires an entry without changing its value`() async throws {

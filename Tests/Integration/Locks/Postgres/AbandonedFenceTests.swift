@@ -106,7 +106,7 @@ struct AbandonedFenceTests {
         let gate = try await self.server.session()
         defer { for session in [live, gate] { session.close() } }
         for number in 0..<(life == .withoutKey ? 16 : life == .holdingAnother ? 1 : 0) {
-            let other = try await self.fence(try Resource("\(number)"), on: live)
+            let other = try await self.fence(Resource("\(number)"), on: live)
             if life == .withoutKey { try await self.expire(other) }
         }
         let key = try await self.fence("x", mode: .shared, on: live)

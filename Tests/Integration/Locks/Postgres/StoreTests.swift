@@ -133,7 +133,7 @@ struct StoreTests {
         let store = try self.otherDriver(as: PostgresServer.role) { statements.withLock { $0 += 1 } }
         _ = try await store.acquire(Make.request("first"))
         statements.withLock { $0 = 0 }
-        let requests = try (0..<500).map { try Make.request("\($0)", lease: .seconds(600)) }
+        let requests = (0..<500).map { Make.request("\($0)", lease: .seconds(600)) }
         _ = try await store.acquire(requests[0])
         _ = try await store.renew(requests.map { Renewal(key: $0.key, lease: $0.lease) })
         #expect(statements.withLock { $0 } == 2)

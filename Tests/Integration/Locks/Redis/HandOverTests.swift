@@ -126,7 +126,7 @@ struct HandOverTests {
         try await withLockService(store: store) { first in
             try await withLockService(store: store) { second in
                 for round in 0..<Trials.count(quick: 30, thorough: 120) {
-                    let name = try Resource("c\(round % 4)")
+                    let name = Resource("c\(round % 4)")
                     let lease = try await first.acquire(name, lease: .seconds(60))
                     let waiter = Task { try await second.withLock(name, lease: .seconds(60)) { _ in } }
                     try await eventually("nobody waits") { try await store.status(of: name).waiters.count == 1 }

@@ -44,7 +44,7 @@ struct LockTests {
     func `many renewals are several commands, whose replies are in the order of the locks`() async throws {
         let redis = try await RedisSandbox()
         let store = try redis.store()
-        let requests = try (0..<250).map { Make.request(try Resource("\($0)")) }
+        let requests = (0..<250).map { Make.request(Resource("\($0)")) }
         for request in requests { #expect(try await store.acquire(request).token != nil) }
         try redis.execute("DEL", redis.key("170"))
         let replies = try await store.renew(requests.map { Renewal(key: $0.key, lease: .seconds(30)) })
@@ -189,7 +189,7 @@ struct LockTests {
         let (redis, other) = (try await RedisSandbox("odd["), try await RedisSandbox())
         let store = try redis.store()
         for index in 0..<50 {
-            let request = Make.request(try Resource("job/\(index)"))
+            let request = Make.request(Resource("job/\(index)"))
             #expect(try await store.acquire(request).token != nil)
             if index % 2 == 1 { #expect(try await store.release(request.key) == .released) }
         }

@@ -176,7 +176,7 @@ struct ModelTests {
 
     private static func run(_ seed: UInt64, _ store: RedisLockStore) async throws -> String? {
         var generator = SplitMix(state: seed)
-        let run = Run(store, try Resource("model/\(seed)"))
+        let run = Run(store, Resource("model/\(seed)"))
         var history: [String] = []
         for _ in 0..<25 {
             let (command, expected, actual) = try await run.step(&generator)

@@ -53,7 +53,7 @@ struct PermissionTests {
                     group.addTask {
                         try await withThrowingTaskGroup(of: Void.self) { group in
                             for number in 0..<32 {
-                                let name = try Resource("own\(task)-\(number)")
+                                let name = Resource("own\(task)-\(number)")
                                 group.addTask { for _ in 0..<rounds { try await locks.withLock(name) { _ in } } }
                             }
                             try await group.waitForAll()

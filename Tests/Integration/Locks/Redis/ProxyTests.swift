@@ -64,7 +64,7 @@ struct ProxyTests {
         let log = Log()
         let server = try await FakeServer { log.answer($0, kind) }
         let store = try RedisLockStore(url: "redis://127.0.0.1:\(server.port)?timeout=60s&eviction=allow")
-        let requests = try (0..<8).map { Make.request(try Resource("r\($0)"), lease: .seconds(30)) }
+        let requests = (0..<8).map { Make.request(Resource("r\($0)"), lease: .seconds(30)) }
         for _ in 0..<3 {
             try await withThrowingTaskGroup(of: Void.self) { group in
                 for request in requests {

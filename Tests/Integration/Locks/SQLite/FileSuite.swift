@@ -248,7 +248,7 @@ struct FileSuite {
         let count = 2 * ProcessInfo.processInfo.activeProcessorCount
         let tokens = try await withThrowingTaskGroup(of: FencingToken?.self) { group in
             for number in 0..<count {
-                group.addTask { try await store.acquire(request(try Resource("waits \(number)"))).token }
+                group.addTask { try await store.acquire(request(Resource("waits \(number)"))).token }
             }
             // Ends the transaction only when a thread is free for it; otherwise all requests fail.
             group.addTask {

@@ -14,7 +14,7 @@ struct SweepSuite {
     init() throws { self.sandbox = try Sandbox() }
 
     private func hold(_ count: Int, below prefix: String, with store: SQLiteLockStore) async throws {
-        for number in 0..<count { _ = try await store.acquire(request(try Resource("\(prefix)/\(number)"))) }
+        for number in 0..<count { _ = try await store.acquire(request(Resource("\(prefix)/\(number)"))) }
     }
 
     private func count(below prefix: String) throws -> Int {

@@ -71,10 +71,9 @@ struct FeatureTableTests {
     }
 
     @Test(arguments: ["Redlock", "ZooKeeper"])
-    func `nobody waits for a latch that cannot be counted down`(title: String) async throws {
+    func `nobody waits for a latch that cannot be counted down`(title: String) throws {
         let locks = try LockService(store: try #require(try Self.stores(inColumn: title).first))
-        let latch = try CountDownLatch("ready", count: 1, on: locks, retention: .seconds(30))
-        let error = await #expect(throws: LockError.self) { try await latch.wait(waitingAtMost: .zero) }
+        let error = #expect(throws: LockError.self) { try CountDownLatch("ready", count: 1, on: locks) }
         #expect(error?.code == .unsupported)
     }
 }

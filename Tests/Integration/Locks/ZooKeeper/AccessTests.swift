@@ -93,7 +93,7 @@ struct AccessTests {
         try await Fixture.running([keeper]) {
             _ = try await keeper.acquire(Fixture.request("open"))
             for user in ["anna:a@", "bert:b@"] {
-                let names = [try Resource("\(user.prefix(4))/1"), try Resource("\(user.prefix(4))/2")]
+                let names = [Resource("\(user.prefix(4))/1"), Resource("\(user.prefix(4))/2")]
                 try await root.withService(user: user) { locks in
                     let victims = Cell(0)
                     try await withThrowingTaskGroup(of: Void.self) { group in

@@ -110,7 +110,7 @@ struct ContentionTests {
                     group.addTask {
                         var last = FencingToken.zero
                         for turn in 0..<rounds {
-                            let resource = try Resource("own/\(worker % 48)")
+                            let resource = Resource("own/\(worker % 48)")
                             let token = try await locks.withLock(resource) { $0.fencingToken }
                             #expect(token > last, "worker \(worker), turn \(turn)")
                             last = token

@@ -75,7 +75,7 @@ struct LeftoverTests {
             for worker in 0..<32 {
                 group.addTask {
                     for _ in 0..<rounds {
-                        let request = Fixture.request(try Resource("gone/\(worker)"))
+                        let request = Fixture.request(Resource("gone/\(worker)"))
                         try #require(try await store.acquire(request).token != nil, "worker \(worker)")
                         #expect(try await store.release(request.key) == .released)
                         // As a server does with containers that are empty; not there, or in use again, is well too.

@@ -14,7 +14,7 @@ struct PathLimitTests {
         let slashes = String(repeating: "/", count: 500)
         var held: [GrantKey] = []
         nonisolated(nonsending) func acquire() async throws {
-            let request = try Make.request("\(held.count % 100)\(slashes)x", mode: .shared, lease: .seconds(900))
+            let request = Make.request("\(held.count % 100)\(slashes)x", mode: .shared, lease: .seconds(900))
             try #require(try await store.acquire(request).token != nil)
             held.append(request.key)
         }

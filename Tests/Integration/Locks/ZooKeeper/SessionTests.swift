@@ -123,7 +123,7 @@ struct SessionTests {
             try await withThrowingTaskGroup(of: Void.self) { group in
                 for number in 0..<200 {
                     group.addTask {
-                        _ = try? await store.acquire(Fixture.request(try Resource("closing/\(number % 50)")))
+                        _ = try? await store.acquire(Fixture.request(Resource("closing/\(number % 50)")))
                         ended.add(1)
                     }
                 }

@@ -87,7 +87,7 @@ struct BrowserTests {
             // The zone is half an hour off those of most servers.
             try await browser.call("Emulation.setTimezoneOverride", ["timezoneId": "Pacific/Marquesas"])
             let wide = String(repeating: "W", count: 100)
-            try await locks.withLock(try Resource("\(wide)/a\u{202E}b")) { _ in
+            try await locks.withLock(Resource("\(wide)/a\u{202E}b")) { _ in
                 try await browser.click("\(wide)/a\\\\u{202E}b")
                 try await browser.wait(for: "acquired", in: "lock")
                 let minutes = "[0, 1, 2, 3, 4, 5].map(ago => timeOfDay(Date.now() - 60000 * ago).slice(0, 5))"
@@ -135,7 +135,7 @@ struct BrowserTests {
     @Test("10,000 locks: some are shown, and the filter finds each one")
     func manyLocks() async throws {
         try await Self.withPage { browser, address, locks in
-            let names = try (0..<10_000).map { try Resource("orders/\($0)") }
+            let names = (0..<10_000).map { Resource("orders/\($0)") }
             var held: [any Sendable] = []
             for name in names { held.append(try await locks.acquire(name)) }
             try await browser.wait(for: "document.getElementById('totals').textContent.startsWith('Holders10,000')")

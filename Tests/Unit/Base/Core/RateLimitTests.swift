@@ -156,7 +156,7 @@ import Testing
         var table = RateLimitTable()
         for number in 0..<20_000 {
             let now = Timestamp(nanoseconds: Int64(number) * 10_000_000)
-            let name = try Resource("\(number)")
+            let name = Resource("\(number)")
             #expect(table.take(1, of: name, within: limit, at: now).isAllowed)
             #expect(!table.take(1, of: name, within: limit, at: now).isAllowed)
             #expect(table.count <= 1024)

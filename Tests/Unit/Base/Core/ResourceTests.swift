@@ -28,11 +28,10 @@ import Testing
         for (value, name) in [
             ("42", "user/42"), ("50%", "user/50%"), ("{42}", "user/%7B42%7D"), ("a\nb", "user/a%0Ab"),
         ] {
-            let resource: Resource = try "user/\(value)"
+            let resource: Resource = "user/\(value)"
             #expect(resource.name == name)
-            #expect(try Resource("user/\(value)") == resource)
         }
-        let long: Resource = try "user/\(String(repeating: "x", count: 600))"
+        let long: Resource = "user/\(String(repeating: "x", count: 600))"
         #expect(long.name.utf8.count <= Resource.maximumLength)
     }
 

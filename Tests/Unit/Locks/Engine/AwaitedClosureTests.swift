@@ -23,7 +23,7 @@ struct AwaitedClosureTests {
         running closure: ClosureContract
     ) async throws {
         let options = LockOptions(atMost: limit)
-        let semaphore = try Semaphore("a", permits: 1, on: locks)
+        let semaphore = try DistributedSemaphore("a", permits: 1, on: locks)
         let election = try LeaderElection("a", on: locks)
         let work: @Sendable (Any) async -> Void = { _ in await closure.sleep() }
         switch call {

@@ -19,7 +19,8 @@ struct LossTests {
             case .withLease: try await locks.withLease("a") { _ in try await work() }
             case .withLocks: try await locks.withLocks(["b", "a"]) { _ in try await work() }
             case .tryWithLocks: try await locks.tryWithLocks(["a", "b"]) { _ in try await work() }
-            case .withPermit: try await Semaphore("a", permits: 2, on: locks).withPermit { _ in try await work() }
+            case .withPermit:
+                try await DistributedSemaphore("a", permits: 2, on: locks).withPermit { _ in try await work() }
             case .withLeadership: try await LeaderElection("a", on: locks).withLeadership { _ in try await work() }
             case .withBarrier: try await Barrier("a", parties: 1, on: locks).withBarrier { _ in try await work() }
             }

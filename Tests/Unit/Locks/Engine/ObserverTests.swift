@@ -91,7 +91,13 @@ struct ObserverTests {
             await withThrowingTaskGroup(of: Void.self) { group in
                 group.addTask { try await locks.run() }
                 await #expect(throws: Broken.self) {
-                    try await locks.runScheduled("job", every: .interval(.seconds(1))) { _ in throw Broken() }
+                    let options = ScheduleOptions(continuesAfterFailure: false)
+                    try await locks.runScheduled("job", every: .interval(.seconds(1)), options: options) { _ in
+                        throw Broken()
+                    }
+                }
+                try? await locks.runScheduled("ended", every: .interval(.seconds(1))) { _ in
+                    try await locks.unschedule("ended")
                 }
                 group.cancelAll()
             }
@@ -100,7 +106,10 @@ struct ObserverTests {
         #expect(try factory.expectCounter(LockNames.jobRunsTotal, job + [("outcome", "failed")]).totalValue == 1)
         #expect(try factory.expectCounter(LockNames.jobRunsTotal, job + [("outcome", "timedOut")]).totalValue == 0)
         #expect(try #require(factory.expectGauge(LockNames.jobDue, job).lastValue) > 1e9)
-        #expect(handler.entries.map { $0.metadata[LockNames.jobOutcome] } == ["failed"])
+        #expect(handler.entries.map { $0.metadata[LockNames.jobOutcome] } == ["failed", "succeeded"])
+        let ended = [("store", "memory"), ("schedule", "ended")]
+        #expect(try #require(factory.expectGauge(LockNames.jobDue, ended).lastValue) > 6e10)
+        #expect(!factory.counters.contains { $0.dimensions.contains { $0 == ("schedule", "ended") } })
     }
 
     @Test("Spans cover the wait and the hold, under the caller's span")

@@ -44,7 +44,7 @@ struct PainPointTests {
             try await withThrowingTaskGroup(of: Void.self) { group in
                 for worker in 0..<100 {
                     group.addTask {
-                        let resource = try Resource("r/\(worker % 50)")
+                        let resource = Resource("r/\(worker % 50)")
                         for _ in 0..<Trials.count(quick: 10, thorough: 100) {
                             let lease = try await bench.locks.acquire(resource, lease: .milliseconds(300))
                             try await bench.sleep(dice.upTo(.milliseconds(120)))

@@ -65,7 +65,7 @@ private struct SmallStore: LockStore {
             let several = try await locks.acquireAll(["b", "a"], options: options)
             #expect(several.owner.label == "nightly")
             await several.release()
-            let semaphore = try Semaphore("s", permits: 1, on: locks)
+            let semaphore = try DistributedSemaphore("s", permits: 1, on: locks)
             try await semaphore.withPermit(options: options) { permit in
                 #expect(permit.owner.label == "nightly")
                 let second = try await semaphore.tryAcquire(options: options)

@@ -130,7 +130,7 @@ struct TakeoverTests {
     {
         try self.withTwo { bench, other in
             other.store.script.withLock { $0.server = { $0.name.hasSuffix("/done") ? shard : 0 } }
-            let names = try (0..<600).map { try Resource("message/\($0)") }
+            let names = (0..<600).map { Resource("message/\($0)") }
             for name in names { try await bench.locks.once(name, keptFor: .seconds(100)) { _ in } }
             _ = try? await bench.locks.once("failed", keptFor: .seconds(100)) { _ in throw CancellationError() }
             try await bench.sleep(.seconds(50))

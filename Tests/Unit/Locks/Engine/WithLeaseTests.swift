@@ -27,8 +27,8 @@ struct WithLeaseTests {
             options: LockOptions = LockOptions(),
             _ work: (Lease) async throws -> Result
         ) async throws -> Result? {
-            let semaphore = try Semaphore(name, permits: 1, on: locks)
-            let names = [name, try Resource("\(name.name)/other")]
+            let semaphore = try DistributedSemaphore(name, permits: 1, on: locks)
+            let names = [name, Resource("\(name.name)/other")]
             return switch self {
             case .withLease: try await locks.withLease(name, options: options, work)
             case .tryWithLease: try await locks.tryWithLease(name, options: options, work)
@@ -193,7 +193,7 @@ struct WithLeaseTests {
     @Test func `the labels reach the store`() throws {
         try Bench.run { bench in
             let (locks, term) = (bench.locks, Duration.seconds(7))
-            let semaphore = try Semaphore("a", permits: 2, on: locks)
+            let semaphore = try DistributedSemaphore("a", permits: 2, on: locks)
             let leases = [
                 try await locks.withLease("a", mode: .shared, lease: term, label: "x") { $0 },
                 try await locks.tryWithLease("a", mode: .shared, lease: term, label: "x") { $0 },

@@ -31,7 +31,7 @@ struct PendingCommandsTests {
     }
 
     private static func call(_ number: Int) throws -> ScriptCall {
-        let key = GrantKey(id: RequestID(high: 1, low: UInt64(number)), resource: try Resource("lock\(number)"))
+        let key = GrantKey(id: RequestID(high: 1, low: UInt64(number)), resource: Resource("lock\(number)"))
         guard case .call(let call) = LockCommands(prefix: "").release(key).request else {
             throw LockError(.invalidArgument, "a release is no call")
         }

@@ -151,4 +151,18 @@ struct CauseTests {
         replicas[1].name = "another-program[1]@host"
         #expect(Self.problems(of: replicas).map(\.failures) == (other.differs ? [0] : []))
     }
+
+    @Test(arguments: [(stores: ["one", "limits"], isCritical: false), (["one"], false), (["two", "limits"], true)])
+    func `a process with two services is compared by all its stores`(other: (stores: [String], isCritical: Bool)) throws
+    {
+        let reports = try [["one", "limits"], other.stores].enumerated().flatMap { number, stores in
+            try stores.map { address in
+                var report = try CacheService().reportForOperators(id: "\(number) \(address)")
+                report.name = "shop[\(number)]@host"
+                report.lockStore = LockStoreIdentity(kind: "redis", scope: "", address: address, servers: [address])
+                return report
+            }
+        }
+        #expect(Self.problems(of: reports).map(\.status) == (other.isCritical ? [.critical] : []))
+    }
 }

@@ -105,7 +105,7 @@ struct PlantedCycle: Sendable {
         return victims.values
     }
 
-    private static func name(of number: Int) throws -> Resource { try "cycle/\(number)" }
+    private static func name(of number: Int) -> Resource { "cycle/\(number)" }
 
     private func takePart(as number: Int, in service: Bench) async throws {
         let next = (number + 1) % self.links.count

@@ -18,6 +18,12 @@ struct BarrierTests {
         func set(_ round: Int, of party: Int) { self.rounds.withLock { $0[party] = round } }
     }
 
+    private static func leave(_ first: BarrierPass, _ second: BarrierPass, on bench: Bench) async throws {
+        let leaving = bench.start { try await first.leave(waitingAtMost: .seconds(1)) }
+        try await second.leave(waitingAtMost: .seconds(1))
+        try await leaving.value
+    }
+
     @Test("Nobody goes on before all have come, and nobody leaves before all are done, round after round")
     func rounds() throws {
         try Bench.run { bench in
@@ -67,8 +73,7 @@ struct BarrierTests {
             #expect(pass.round == second.round)
             #expect(started.duration(to: at) <= .milliseconds(260))
             #expect(try await barrier.waiting() == 0)
-            await pass.abandon()
-            try await second.leave()
+            try await Self.leave(pass, second, on: bench)
             #expect(try await bench.isAllFree())
         }
     }
@@ -83,14 +88,12 @@ struct BarrierTests {
             let early = bench.start { try await barrier.enter() }
             try await bench.sleep(.seconds(3))
             #expect(try await barrier.waiting() == 1)
-            await others[0].abandon()
-            try await own.leave(waitingAtMost: .seconds(1))
+            try await Self.leave(others[0], own, on: bench)
             let next = try await barrier.enter(waitingAtMost: .seconds(1))
             let last = try await early.value
             #expect(next.round == last.round)
             #expect(next.round != own.round)
-            await last.abandon()
-            try await next.leave()
+            try await Self.leave(last, next, on: bench)
             #expect(try await bench.isAllFree())
         }
     }
@@ -165,12 +168,11 @@ struct BarrierTests {
 
     @Test("Work that fails leaves without waiting for the others")
     func failure() throws {
-        struct Failure: Error {}
         try Bench.run { bench in
             let barrier = try Barrier("b", parties: 2, on: bench.locks)
             let slow = bench.start { try await barrier.withBarrier { _ in try await bench.sleep(.seconds(60)) } }
             let started = bench.clock.now
-            await #expect(throws: Failure.self) { try await barrier.withBarrier { _ in throw Failure() } }
+            await #expect(throws: Failure.self) { try await barrier.withBarrier { _ in throw Failure.throwsAtOnce } }
             #expect(started.duration(to: bench.clock.now) < .seconds(1))
             slow.cancel()
             _ = await slow.result
@@ -179,18 +181,80 @@ struct BarrierTests {
         }
     }
 
-    @Test func `a last party whose work fails at once lets the others through`() throws {
+    enum Failure: Error, CaseIterable { case throwsAtOnce, throwsLast, isCancelled, dies, losesPatience }
+
+    @Test(arguments: Failure.allCases)
+    func `a party that fails lets the others work, fails their round, and leaves the next one whole`(failure: Failure)
+        throws
+    {
         try Bench.run { bench in
-            let barrier = try Barrier("b", parties: 3, on: bench.locks)
-            let others = (0..<2).map { _ in
-                bench.start { try await barrier.withBarrier(waitingAtMost: .seconds(60)) { _ in true } }
+            let host = try bench.distantNeighbour()
+            let barrier = try Barrier("b", parties: 3, on: bench.locks, lease: .seconds(4))
+            let steps = Collector<Int>()
+            let others = [1, 5].map { seconds in
+                bench.start {
+                    await lockErrorCode {
+                        try await barrier.withBarrier(waitingAtMost: .seconds(60)) { _ in
+                            try await bench.sleep(.seconds(seconds))
+                            steps.append(seconds)
+                        }
+                    }
+                }
             }
             try await bench.sleep(.seconds(3))
-            await #expect(throws: LockError.self) {
-                try await barrier.withBarrier { _ in throw LockError(.invalidArgument, "no file") }
+            try await host.whileRunning {
+                let unlucky = bench.start {
+                    let own = try Barrier("b", parties: 3, on: host.locks, lease: .seconds(4))
+                    try await own.withBarrier(waitingAtMost: .seconds(2)) { _ in
+                        if failure == .losesPatience { return }
+                        if failure != .throwsAtOnce { try await bench.sleep(.seconds(10)) }
+                        throw failure
+                    }
+                }
+                try await bench.sleep(.seconds(2))
+                if failure == .isCancelled { unlucky.cancel() }
+                if failure == .dies { host.store.cutOff() }
+                for other in others { #expect(try await other.value == .lost) }
+                await #expect(throws: (any Error).self) { try await unlucky.value }
             }
-            for other in others { #expect(try await other.value) }
+            #expect(steps.values == [1, 5])
+
+            let next = (0..<3).map { _ in bench.start { try await barrier.withBarrier { _ in true } } }
+            for party in next { #expect(try await party.value) }
             #expect(try await bench.isAllFree())
+        }
+    }
+
+    @Test(arguments: 0...30)
+    func `a party that returns with success leaves the others their success, whenever it is cancelled`(step: Int) throws
+    {
+        try Bench.run { bench in
+            let barrier = try Barrier("b", parties: 2, on: bench.locks)
+            let early = bench.start { try await barrier.withBarrier { _ in } }
+            let last = bench.start { try await barrier.withBarrier { _ in try await bench.sleep(.seconds(5)) } }
+            try await bench.sleep(.seconds(5) + .milliseconds(10 * step))
+            last.cancel()
+            let results = [await last.result, await early.result].map { (try? $0.get()) != nil }
+            #expect(results != [true, false])
+            #expect(try await bench.isAllFree())
+        }
+    }
+
+    @Test(arguments: [true, false])
+    func `a party of 0.7 has no finish marker, and counts unless it has left early`(hasFailed: Bool) throws {
+        try Bench.run { bench in
+            let barrier = try Barrier("b", parties: 2, on: bench.locks)
+            let hold = try await bench.locks.acquire("b", mode: .shared, label: "round")
+            let party = bench.start {
+                await lockErrorCode { try await barrier.withBarrier { _ in try await bench.sleep(.seconds(5)) } }
+            }
+            try await bench.sleep(.seconds(1))
+            let passed = try await bench.locks.acquire("b/passed", mode: .shared, label: "round")
+            try await bench.sleep(.seconds(1))
+            await hold.release()
+            if !hasFailed { while try await !bench.isFree("b") { try await bench.sleep(.milliseconds(1)) } }
+            await passed.release()
+            #expect(try await party.value == (hasFailed ? .lost : nil))
         }
     }
 

@@ -38,7 +38,7 @@ struct CountDownLatchTests {
         try Bench.run(for: .seconds(4000)) { bench in
             let other = try bench.neighbour()
             try await other.whileRunning {
-                try await CountDownLatch("l", count: 1, on: other.locks).countDown()
+                try await CountDownLatch("l", count: 1, on: other.locks, retention: .seconds(3600)).countDown()
             }
             let latch = try CountDownLatch("l", count: 1, on: bench.locks)
             try await bench.sleep(.seconds(3599))
@@ -154,6 +154,19 @@ struct CountDownLatchTests {
                     try CountDownLatch("l", count: 1, on: bench.locks, retention: retention)
                 }
             }
+        }
+    }
+
+    @Test func `by default it outlasts a working day, and is shut again by the next night`() throws {
+        try Bench.run(for: .seconds(2 * 86_400)) { bench in
+            let latch = try CountDownLatch("l", count: 3, on: bench.locks)
+            for hours in [0, 5, 5] {
+                try await bench.sleep(.seconds(hours * 3600))
+                try await latch.countDown()
+            }
+            try await latch.wait(waitingAtMost: .zero)
+            try await bench.sleep(.seconds(13 * 3600))
+            #expect(try await latch.remaining() == 3)
         }
     }
 }

@@ -202,7 +202,7 @@ struct MultiLockTests {
     @Test("No resources and too many resources are refused before anything is sent")
     func limits() throws {
         try Bench.run { bench in
-            let many = try (0...MultiLease.maximumCount).map { try Resource("r/\($0)") }
+            let many = (0...MultiLease.maximumCount).map { Resource("r/\($0)") }
             for resources in [[], many] {
                 let error = await #expect(throws: LockError.self) { try await bench.locks.acquireAll(resources) }
                 #expect(error?.code == .invalidArgument)

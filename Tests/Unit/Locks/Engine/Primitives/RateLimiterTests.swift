@@ -283,7 +283,7 @@ struct RateLimiterTests {
             bench.store.cutOff()
             #expect(await lockErrorCode { _ = try await limiter.tryAcquire() } == .storeUnavailable)
             #expect(log.calls.map(\.operation) == [.takePermits, .takePermits])
-            #expect(log.calls.map(\.resource) == ["sms", "sms"])
+            #expect(log.calls.map(\.resource) == ["sms/3x1000000000ns", "sms/3x1000000000ns"])
             #expect(log.calls.map { $0.error == nil } == [true, false])
         }
     }
@@ -295,4 +295,30 @@ private final class CallLog: StoreCallObserver {
     var calls: [StoreCall] { self.entries.withLock { $0 } }
     func observe(_ event: LockEvent) {}
     func observe(_ call: StoreCall) { self.entries.withLock { $0.append(call) } }
+
+    @Test(arguments: [nil, "customer-7", String(repeating: "k", count: 600)])
+    func `a limit for each second and one for each day both hold`(key: String?) throws {
+        try Bench.run { bench in
+            let daily = try bench.locks.rateLimiter("sms", 3, per: .seconds(86_400))
+            let quick = try bench.locks.rateLimiter("sms", 10, per: .seconds(1))
+            let start = bench.clock.now
+            var sent = 0
+            for _ in 0..<30 {
+                try await quick.acquire(for: key)
+                if try await daily.tryAcquire(for: key).isAllowed { sent += 1 }
+            }
+            #expect(sent == 3)
+            #expect((.seconds(2) ..< .seconds(3)).contains(start.duration(to: bench.clock.now)))
+        }
+    }
+
+    @Test func `a raised limit applies at once, and an equal one shares the permits`() throws {
+        try Bench.run { bench in
+            let day = Duration.seconds(86_400)
+            #expect(try await bench.locks.rateLimiter("sms", 3, per: day).tryAcquire(3).isAllowed)
+            let equal = try RateLimiter("sms", limit: RateLimit(6, per: day * 2, burst: 2), on: bench.locks)
+            #expect(try await !equal.tryAcquire().isAllowed)
+            #expect(try await bench.locks.rateLimiter("sms", 10, per: day).tryAcquire(7).isAllowed)
+        }
+    }
 }

@@ -14,7 +14,7 @@ struct SemaphoreTests {
             let other = try bench.neighbour()
             let room = Occupancy()
             try await other.whileRunning {
-                let semaphores = try [bench, other].map { try Semaphore("s", permits: 3, on: $0.locks) }
+                let semaphores = try [bench, other].map { try DistributedSemaphore("s", permits: 3, on: $0.locks) }
                 try await withThrowingTaskGroup(of: Void.self) { group in
                     for number in 0..<40 {
                         group.addTask {
@@ -38,7 +38,7 @@ struct SemaphoreTests {
     @Test("A permit that is free is seen and taken, and one that is not is not")
     func attempt() throws {
         try Bench.run { bench in
-            let semaphore = try Semaphore("s", permits: 2, on: bench.locks)
+            let semaphore = try DistributedSemaphore("s", permits: 2, on: bench.locks)
             #expect(try await semaphore.available() == 2)
             let first = try await semaphore.acquire()
             let second = try #require(try await semaphore.tryAcquire(label: "second"))
@@ -57,7 +57,7 @@ struct SemaphoreTests {
     @Test("After it grew, later requests find more room; after it shrank, nobody comes in until enough have left")
     func resize() throws {
         try Bench.run { bench in
-            let semaphore = try Semaphore("s", permits: 1, on: bench.locks)
+            let semaphore = try DistributedSemaphore("s", permits: 1, on: bench.locks)
             let first = try await semaphore.acquire()
             #expect(try await semaphore.tryAcquire() == nil)
             try semaphore.resize(to: 3)
@@ -82,8 +82,9 @@ struct SemaphoreTests {
         try Bench.run { bench in
             let other = try bench.distantNeighbour()
             try await other.whileRunning {
-                _ = try await Semaphore("s", permits: 2, on: other.locks).acquire(lease: .seconds(4)).detach()
-                let semaphore = try Semaphore("s", permits: 2, on: bench.locks)
+                _ = try await DistributedSemaphore("s", permits: 2, on: other.locks).acquire(lease: .seconds(4))
+                    .detach()
+                let semaphore = try DistributedSemaphore("s", permits: 2, on: bench.locks)
                 let living = try await semaphore.acquire(lease: .seconds(4))
                 let started = bench.clock.now
                 let third = try await semaphore.acquire()
@@ -98,7 +99,7 @@ struct SemaphoreTests {
     @Test("Permits are not re-entered")
     func nesting() throws {
         try Bench.run { bench in
-            let semaphore = try Semaphore("s", permits: 2, on: bench.locks)
+            let semaphore = try DistributedSemaphore("s", permits: 2, on: bench.locks)
             try await semaphore.withPermit { outer in
                 try await semaphore.withPermit { inner in
                     let available = try await semaphore.available()
@@ -110,11 +111,11 @@ struct SemaphoreTests {
         }
     }
 
-    @Test("A number of permits out of range is refused", arguments: [0, -1, Semaphore.maximumPermits + 1])
+    @Test("A number of permits out of range is refused", arguments: [0, -1, DistributedSemaphore.maximumPermits + 1])
     func range(permits: Int) throws {
         try Bench.run { bench in
-            #expect(throws: LockError.self) { try Semaphore("s", permits: permits, on: bench.locks) }
-            let semaphore = try Semaphore("s", permits: 1, on: bench.locks)
+            #expect(throws: LockError.self) { try DistributedSemaphore("s", permits: permits, on: bench.locks) }
+            let semaphore = try DistributedSemaphore("s", permits: 1, on: bench.locks)
             #expect(throws: LockError.self) { try semaphore.resize(to: permits) }
             #expect(semaphore.permits == 1)
         }

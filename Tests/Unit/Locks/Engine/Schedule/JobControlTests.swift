@@ -114,7 +114,7 @@ struct JobControlTests {
         try JobFleet.run { fleet in
             try await fleet.replica("30 0 * * *", until: 1810) { _ in throw JobFleet.Broken() }
             try await fleet.control.setPaused(true, by: "ops", reason: "test")
-            let pause = JobControl(of: try await JobNotes.name(of: fleet.status.name), on: fleet.bench.locks)
+            let pause = JobControl(of: JobNotes.name(of: try await fleet.status.name), on: fleet.bench.locks)
             let refusal = await #expect(throws: JobControl.Refusal.self) { try await pause.run(isRetry: false) }
             #expect(refusal?.reason == .unknownJob)
             try await fleet.replica("30 0 * * *", until: 3 * hour)

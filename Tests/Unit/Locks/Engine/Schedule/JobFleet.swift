@@ -75,22 +75,31 @@ struct JobFleet: Sendable {
         try await self.replica(line, options: options, work: work) { _ in try await self.sleep(until: end) }
     }
 
+    /// Runs a replica during a closure.
+    func replica(
+        _ line: String,
+        options: ScheduleOptions = ScheduleOptions(),
+        work: @escaping ScheduledJob.Work = { _ in },
+        during body: @escaping @Sendable (Bench) async throws -> Void
+    ) async throws {
+        try await self.replica(line, options: options, ahead: { 0 }, work: work, during: body)
+    }
+
     /// Runs a replica during a closure, with a clock that is some seconds ahead.
     func replica(
         _ line: String,
         options: ScheduleOptions = ScheduleOptions(),
-        ahead: @escaping @Sendable () -> Int64 = { 0 },
+        ahead: @escaping @Sendable () -> Int64,
         work: @escaping ScheduledJob.Work = { _ in },
         during body: @escaping @Sendable (Bench) async throws -> Void
     ) async throws {
         let host = try self.bench.distantNeighbour()
         let storeClock = self.bench.store.script.withLock { $0.timeOfDay }
         host.store.script.withLock { $0.timeOfDay = storeClock }
-        var job = ScheduledJob(locks: host.locks, name: "job", schedule: try .cron(line), options: options) {
+        let job = ScheduledJob(locks: host.locks, name: "job", schedule: try .cron(line), options: options) {
             host.locks.engine.timeOfDay + Double(ahead())
         }
-        job.options.continuesAfterFailure = true
-        try await host.whileRunning { [job] in
+        try await host.whileRunning {
             let task = self.bench.start {
                 try await job.run { run in
                     self.runs.append(Int64(run.time.timeIntervalSince1970) - Self.midnight)

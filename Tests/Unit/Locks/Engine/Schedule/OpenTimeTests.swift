@@ -47,7 +47,7 @@ struct OpenTimeTests {
                 if fleet.runs.values.count == 1 { throw JobFleet.Broken() }
                 if fleet.runs.values.count == 2 { try await fleet.sleep(until: 2600) }
             }
-            try await fleet.replica("*/10 * * * *", work: work) { _ in
+            try await fleet.replica("*/10 * * * *", options: .init(missed: .skip), work: work) { _ in
                 try await fleet.sleep(until: 2300)
                 #expect(try await self.run(1800, in: fleet) == nil)
                 #expect(try await fleet.status.isOverdue)
@@ -61,10 +61,10 @@ struct OpenTimeTests {
 
     @Test func `a request for a time is refused if that has succeeded, has not come or is not known`() throws {
         try JobFleet.run { fleet in
-            try await fleet.replica("*/10 * * * *", until: 1900)
+            try await fleet.replica("*/10 * * * *", options: .init(missed: .skip), until: 1900)
             try await fleet.sleep(until: 3500)
             #expect(try await fleet.open == [2400, 3000])
-            try await fleet.replica("*/10 * * * *") { _ in
+            try await fleet.replica("*/10 * * * *", options: .init(missed: .skip)) { _ in
                 try await fleet.sleep(until: 3700)
                 let times: [Int64] = [1800, 2401, 4200, 1200, 2400, 2400, 3600]
                 var refusals: [JobControl.Refusal.Reason?] = []
@@ -146,7 +146,9 @@ struct OpenTimeTests {
 
     @Test func `a record that 0.5 has rewritten calls no open time a success`() throws {
         try JobFleet.run { fleet in
-            try await fleet.replica("* * * * *", until: 1810 + 40 * 60) { _ in throw JobFleet.Broken() }
+            try await fleet.replica("* * * * *", options: .init(missed: .skip), until: 1810 + 40 * 60) { _ in
+                throw JobFleet.Broken()
+            }
             try await fleet.sleep(until: 1800 + 100 * 60)
             let record = try await fleet.status.record
             #expect(record.times.open.map(\.count) == [41, 59])
@@ -190,7 +192,7 @@ struct OpenTimeTests {
                 try await fleet.sleep(until: 3700)
                 host.store.cutOff()
                 try await fleet.restore(backup)
-                if hasNewcomer { try await fleet.replica("*/10 * * * *", until: 7300) }
+                if hasNewcomer { try await fleet.replica("*/10 * * * *", options: .init(missed: .skip), until: 7300) }
                 host.store.join()
                 try await fleet.sleep(until: fleet.now + 60)
                 #expect(try await fleet.open == [3000])
@@ -341,11 +343,11 @@ struct OpenTimeTests {
         try JobFleet.run { fleet in
             let lease = try await fleet.bench.locks.acquire("job", label: "cron")
             try await fleet.sleep(until: 2300)
-            try await fleet.replica("*/10 * * * *", until: 2500)
+            try await fleet.replica("*/10 * * * *", options: .init(missed: .skip), until: 2500)
             let status = try await fleet.status
             #expect(status.isOverdue && status.blocker != nil && status.state == nil)
             await lease.release()
-            try await fleet.replica("*/10 * * * *", until: 3100)
+            try await fleet.replica("*/10 * * * *", options: .init(missed: .skip), until: 3100)
             #expect(try await fleet.open == [2400] && fleet.runs.values == [3000])
         }
     }

@@ -65,7 +65,7 @@ struct ScheduleFaultTests {
             try await bench.sleep(.seconds(3700 - seconds))
             try await self.stop(first, second)
             #expect(hourly.runs.values == [0, 3600])
-            #expect(other.events.outcomes.first == (seconds < 360 ? .succeededElsewhere : .missed))
+            #expect(other.events.outcomes.first == .succeededElsewhere)
         }
     }
 
@@ -73,7 +73,7 @@ struct ScheduleFaultTests {
     func lateLock(seconds: Int) throws {
         try self.withHosts { bench, other, hourly in
             let lease = try await other.locks.acquire("job")
-            let job = try hourly.start(on: bench)
+            let job = try hourly.start(on: bench, options: .init(missed: .skip))
             try await bench.sleep(.seconds(seconds))
             await lease.release()
             try await bench.sleep(.seconds(10))
@@ -162,7 +162,7 @@ struct ScheduleFaultTests {
             let (a, b, hourly) = (try bench.neighbour(), try bench.neighbour(), Hourly())
             try await a.whileRunning {
                 try await b.whileRunning {
-                    let first = try hourly.start(on: a) { _ in
+                    let first = try hourly.start(on: a, options: .init(continuesAfterFailure: false)) { _ in
                         try await bench.sleep(.seconds(2))
                         throw Broken()
                     }
@@ -219,7 +219,8 @@ struct ScheduleFaultTests {
     @Test("A run that reaches its time limit is not repeated, even if it never ends", arguments: [true, false])
     func timeLimit(hangs: Bool) throws {
         try self.withHosts { bench, other, hourly in
-            let first = try hourly.start(on: bench, options: .init(atMost: .seconds(20))) { _ in
+            let first = try hourly.start(on: bench, options: .init(atMost: .seconds(20), continuesAfterFailure: false))
+            { _ in
                 guard hangs else { return try await bench.sleep(.seconds(100)) }
                 try await bench.start { try await bench.sleep(.seconds(100)) }.value
             }

@@ -31,9 +31,8 @@ struct ScheduleRecordTests {
         during body: @escaping @Sendable (Bench) async throws -> Void
     ) async throws {
         let host = try bench.distantNeighbour()
-        var job = Host(bench: host).job(try .cron("0 8 * * fri"), missed: missed)
-        job.options.continuesAfterFailure = true
-        try await host.whileRunning { [job] in
+        let job = Host(bench: host).job(try .cron("0 8 * * fri"), missed: missed)
+        try await host.whileRunning {
             let task = bench.start {
                 try await job.run { run in
                     self.runs.append(Int64(run.time.timeIntervalSince1970) - Host.start)
@@ -248,7 +247,8 @@ struct ScheduleRecordTests {
         try Bench.run(for: .seconds(20 * 86_400)) { bench in
             @Sendable func status() async throws -> JobStatus { try #require(try await bench.locks.jobs().first) }
             let nightly = bench.start {
-                try await bench.locks.runScheduled("job", every: .cron("0 1 * * *")) { _ in
+                let options = ScheduleOptions(continuesAfterFailure: false)
+                try await bench.locks.runScheduled("job", every: .cron("0 1 * * *"), options: options) { _ in
                     try await bench.sleep(.seconds(600))
                     throw LockError(.fenced, "line one\nline two" + String(repeating: "x", count: 5000))
                 }

@@ -63,6 +63,16 @@ struct ScheduleTests {
         #expect(try Schedule.cron(example.line).next(after: example.after) == example.next)
     }
 
+    @Test(arguments: [
+        ("*/60 * * * *", "@hourly"), ("0 */24 * * *", "@daily"), ("*/45 * * * *", "0,45 * * * *"),
+        ("0 0 1 */12 *", "@yearly"),
+    ])
+    func `a step within its field keeps its meaning`(line: String, plain: String) throws {
+        let schedules = try [line, plain].map { try Schedule.cron($0) }
+        let times = schedules.map { Array(sequence(first: Int64(0), next: $0.next(after:)).prefix(5)) }
+        #expect(times[0] == times[1])
+    }
+
     @Test(
         "A line that cannot be read is refused with what is wrong",
         arguments: [
@@ -71,7 +81,10 @@ struct ScheduleTests {
             ("0 3 * * mo", "the weekday 'mo' is not a number from 0 to 7 or a name such as 'sun'"),
             ("0 5-3 * * *", "the hour '5-3' ends before it begins"), ("*/0 * * * *", "the step '0' of the minute"),
             ("0 0 31 2 *", "that day never comes"), ("@reboot", "'@reboot' is not a time"), ("", "it has 0 fields"),
-            ("0 3, * * *", "the hour '' is not a number"),
+            ("0 3, * * *", "the hour '' is not a number"), ("*/90 * * * *", "use .interval"),
+            ("1,5/61 * * * *", "the step '61' of the minute"), ("0 0-23/48 * * *", "the step '48' of the hour"),
+            ("0 0 */45 * *", "the step '45' of the day"), ("0 0 1 */18 *", "the step '18' of the month"),
+            ("0 0 * * */14", "the step '14' of the weekday"),
         ]
     )
     func refused(_ line: String, _ problem: String) {

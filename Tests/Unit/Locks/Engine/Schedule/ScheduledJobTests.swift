@@ -107,7 +107,7 @@ struct ScheduledJobTests {
         }
     }
 
-    @Test("A job that throws ends the schedule of its process; no other repeats that run")
+    @Test("A job that throws can end the schedule of its process; no other repeats that run")
     func failure() throws {
         struct Broken: Error {}
         let schedule = try Self.minutely.get()
@@ -116,7 +116,9 @@ struct ScheduledJobTests {
             let runs = Collector<Int64>()
             try await other.whileRunning {
                 let first = bench.start {
-                    try await Host(bench: bench, ahead: 1).job(schedule).run { run in
+                    var job = Host(bench: bench, ahead: 1).job(schedule)
+                    job.options.continuesAfterFailure = false
+                    try await job.run { run in
                         runs.append(Int64(run.time.timeIntervalSince1970))
                         throw Broken()
                     }

@@ -87,7 +87,10 @@ struct Bench: Sendable {
 
     /// Another process, with a way of its own to the same store.
     func distantNeighbour(_ settings: LockServiceConfiguration = LockServiceConfiguration()) throws -> Bench {
-        try Bench(simulation: self.simulation, store: ScriptedStore(sharing: self.store), settings: settings)
+        let store = ScriptedStore(sharing: self.store)
+        let isOnNetwork = self.store.script.withLock { $0.isOnNetwork }
+        store.script.withLock { $0.isOnNetwork = isOnNetwork }
+        return try Bench(simulation: self.simulation, store: store, settings: settings)
     }
 
     /// Makes the store lose some locks, and tell nobody.

@@ -6,7 +6,7 @@ import Synchronization
 /// A semaphore that limits how many holders can work at the same time, across all users of a store.
 ///
 /// ```swift
-/// let slots = try Semaphore("reports/slots", permits: 4, on: locks)
+/// let slots = try DistributedSemaphore("reports/slots", permits: 4, on: locks)
 /// try await slots.withPermit { lease in try await render() }
 /// ```
 ///
@@ -21,7 +21,7 @@ import Synchronization
 ///
 /// The store does not keep the number of permits but uses the number in each request (see ``resize(to:)``). All users
 /// must use the same number.
-public final class Semaphore: Sendable {
+public final class DistributedSemaphore: Sendable {
     /// The largest number of permits.
     ///
     /// The store checks all holders for each request.
@@ -59,7 +59,7 @@ public final class Semaphore: Sendable {
     ///   when enough holders have left.
     /// - A request that already waits keeps its old number. While it is first in the queue, the requests behind it
     ///   wait too, whatever their number.
-    /// - Other ``Semaphore`` objects, in this process and in others, keep their number. Resize all of them. Until
+    /// - Other ``DistributedSemaphore`` objects, in this process and in others, keep their number. Resize all of them. Until
     ///   then, objects with a larger number can use all permits up to that number.
     ///
     /// - Parameter permits: The new number of permits, 1 to ``maximumPermits``.

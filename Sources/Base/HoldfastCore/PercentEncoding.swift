@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCore
-
 /// Writes bytes as an escape character and two hexadecimal digits, as in `%2F`.
 package enum PercentEncoding {
     /// Escapes the bytes of a string, with upper-case digits.
