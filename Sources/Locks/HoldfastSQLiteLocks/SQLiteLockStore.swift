@@ -300,6 +300,7 @@ public final class SQLiteLockStore: LockStore, DetachableStore {
     /// - Parameters:
     ///   - queue: The queue, if it is not that of most commands.
     ///   - isShort: Whether the command takes so little time that it can run on this thread.
+    ///   - isDurable: Whether the commit has to be on the disk before the call returns.
     ///   - body: The command.
     /// - Returns: The result of the command.
     /// - Throws: The error of the command, or `LockError` when the file cannot be used.
