@@ -263,7 +263,7 @@ let web = hummingbird + httpClient + use("HummingbirdTesting", from: "hummingbir
 
 package.targets.append(.target(name: "CHoldfastTestDefaults", path: "Tests/Support/Defaults", publicHeadersPath: "."))
 support("HoldfastTestSupport", in: "Common")
-support("CacheTestSupport", in: "Cache", uses: ["HoldfastKeyValue", "HoldfastOperators"])
+support("CacheTestSupport", in: "Cache", uses: ["HoldfastTestSupport", "HoldfastKeyValue", "HoldfastOperators"])
 support("RedisTestSupport", in: "Redis", uses: ["HoldfastTestSupport"] + redis)
 support("TierTestSupport", in: "Tiers", uses: ["HoldfastTestSupport"] + tiers, exclude: ["hazelcast_member.py"])
 support("PostgresTestSupport", in: "Postgres", uses: ["HoldfastTestSupport", "HoldfastPostgres"], exclude: ["SQL"])

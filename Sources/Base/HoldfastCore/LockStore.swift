@@ -259,8 +259,6 @@ public struct StoreCapabilities: Sendable, Hashable, Codable {
     public var maximumLease: Duration
     /// The name of the store that keeps each lock on a majority of Redis servers.
     package static var quorumName: String { "redis quorum" }
-    /// Whether fencing tokens are microseconds since 1970; `nil` if the store does not say.
-    package private(set) var hasTimesAsTokens: Bool?
     /// Whether the queue takes ``LockRequest/waited`` into account; `nil` if the store does not say.
     package private(set) var backdates: Bool?
     /// The value to which ``sessionLease`` can grow; `nil` if it is fixed.
@@ -270,13 +268,6 @@ public struct StoreCapabilities: Sendable, Hashable, Codable {
     package var backdating: StoreCapabilities {
         var capabilities = self
         capabilities.backdates = true
-        return capabilities
-    }
-
-    /// The same description, of a store whose fencing tokens are microseconds since 1970.
-    package var withTimesAsTokens: StoreCapabilities {
-        var capabilities = self
-        capabilities.hasTimesAsTokens = true
         return capabilities
     }
 

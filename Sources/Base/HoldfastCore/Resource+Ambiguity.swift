@@ -5,9 +5,9 @@ extension Resource {
     ///
     /// A lock with such a name only waits more than it has to, but `once` would skip work.
     package enum Ambiguity: Sendable {
-        /// A part is `nil`.
+        /// A part is `nil` or empty.
         case missingValue
-        /// A part describes itself by its type, address or size, as most objects and `Data` do.
+        /// A part describes itself by its type, address or size, as most objects and `Data` do, or by its second.
         case undescribedValue
         /// The literal is a valid name, and also what an invalid one is escaped to.
         case looksEscaped
@@ -22,8 +22,10 @@ extension Resource {
             let found: Ambiguity?
             if let name = value as? Resource {
                 found = name.ambiguity
-            } else if mirror.displayStyle == .optional, mirror.children.isEmpty {
+            } else if mirror.displayStyle == .optional || isContainer && depth == 0, mirror.children.isEmpty {
                 found = .missingValue
+            } else if Self.isDateWithFraction(mirror) {
+                found = .undescribedValue
             } else if !isContainer, Self.hasDescription(value) {
                 found = !(value is any StringProtocol) && Self.isPlaceholder("\(value)") ? .undescribedValue : nil
             } else if mirror.displayStyle == .class || "\(value)" == "(Function)" {
@@ -40,6 +42,12 @@ extension Resource {
             let members = mirror.children.map { Ambiguity(of: $0.value, depth: depth) }
             if members.contains(.undescribedValue) { return .undescribedValue }
             return members.allSatisfy { $0 == .missingValue } ? members.first ?? nil : nil
+        }
+
+        /// The description of Foundation's `Date` leaves fractions of a second out.
+        private static func isDateWithFraction(_ mirror: Mirror) -> Bool {
+            guard let seconds = mirror.descendant("timeIntervalSinceReferenceDate") as? Double else { return false }
+            return seconds != seconds.rounded()
         }
 
         private static func hasDescription(_ value: Any) -> Bool {
@@ -62,7 +70,7 @@ extension Resource {
         guard let ambiguity = self.ambiguity else { return }
         let problem =
             switch ambiguity {
-            case .missingValue: "was made from nil, so all work without an id has it; unwrap the id first"
+            case .missingValue: "was made from nil or an empty id, so all work without an id has it; check the id first"
             case .undescribedValue:
                 "was made from a value whose description does not tell it from others; interpolate its id as text"
             case .looksEscaped:

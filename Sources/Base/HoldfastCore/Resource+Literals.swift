@@ -6,12 +6,13 @@ extension Resource: ExpressibleByStringInterpolation {
 
     /// Creates a resource from an interpolated string literal; see ``init(stringLiteral:)``.
     public init(stringInterpolation parts: StringInterpolation) {
+        let ambiguity = parts.ambiguity ?? (parts.endsWithEmptyPart ? .missingValue : nil)
         guard Self.problem(with: parts.text) == nil else {
-            self.init(checked: Resource(escaping: parts.text).name, ambiguity: parts.ambiguity)
+            self.init(checked: Resource(escaping: parts.text).name, ambiguity: ambiguity)
             return
         }
         let looksEscaped = !parts.hasEscapedName && Self.looksEscaped(parts.text)
-        self.init(checked: parts.text, ambiguity: parts.ambiguity ?? (looksEscaped ? .looksEscaped : nil))
+        self.init(checked: parts.text, ambiguity: ambiguity ?? (looksEscaped ? .looksEscaped : nil))
     }
 
     /// The text of an interpolated string literal.
@@ -20,6 +21,8 @@ extension Resource: ExpressibleByStringInterpolation {
         fileprivate var ambiguity: Ambiguity?
         /// Whether a part is another resource whose name has escapes.
         fileprivate var hasEscapedName = false
+        /// Whether an empty value is all that follows the last separator.
+        fileprivate var endsWithEmptyPart = false
 
         fileprivate init(text: String) { self.text = text }
 
@@ -29,13 +32,20 @@ extension Resource: ExpressibleByStringInterpolation {
         }
 
         /// Appends a literal part.
-        public mutating func appendLiteral(_ literal: String) { self.text += literal }
+        public mutating func appendLiteral(_ literal: String) {
+            if self.endsWithEmptyPart, let first = literal.utf8.first {
+                self.endsWithEmptyPart = false
+                if Self.isSeparator(first) { self.ambiguity = self.ambiguity ?? .missingValue }
+            }
+            self.text += literal
+        }
 
         /// Appends the description of a value.
         ///
         /// - Parameter value: The value.
         public mutating func appendInterpolation<Value>(_ value: Value) {
             let description = "\(value)"
+            self.endsWithEmptyPart = description.isEmpty && self.text.utf8.last.map(Self.isSeparator) == true
             self.text += description
             if Value.self == Resource.self {
                 self.hasEscapedName = self.hasEscapedName || description.utf8.contains(UInt8(ascii: "%"))
@@ -52,6 +62,10 @@ extension Resource: ExpressibleByStringInterpolation {
             if let value { return self.appendInterpolation(value) }
             self.text += "nil"
             self.ambiguity = self.ambiguity ?? .missingValue
+        }
+
+        private static func isSeparator(_ byte: UInt8) -> Bool {
+            byte == UInt8(ascii: "/") || byte == UInt8(ascii: ":")
         }
 
         /// Returns whether a description is that of a number or a UUID, which needs no reflection.

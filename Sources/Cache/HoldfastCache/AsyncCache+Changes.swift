@@ -24,7 +24,12 @@ extension AsyncCache {
     /// Replaces a value by a new one that is computed from it, or removes it, also when other processes change it at
     /// the same time.
     ///
-    /// Needs two round trips for each attempt, and two more when the old value had tags that the new one does not have.
+    /// **In a cache with a loader and ``CacheConfiguration/writing``**, it changes the source too. Under the lock with
+    /// which all processes write the key, it reads the old value, calls `makeValue` once, and goes on as
+    /// ``writeToSource(_:for:options:)`` does, with the same errors. It never does without that lock, and throws
+    /// ``CacheError/Code/conflict`` if it loses it. A cache with a writer but no loader refuses the call.
+    ///
+    /// Otherwise it needs two round trips for each attempt, and two more when the old value had tags that the new one does not have.
     /// Loads of the key in progress, in any process, do not replace the value.
     ///
     /// - Parameters:
@@ -42,6 +47,13 @@ extension AsyncCache {
         options: CacheOptions? = nil,
         _ makeValue: (Value?) throws -> Value?
     ) async throws -> Value? {
+        if self.memory.source != nil {
+            guard let loader = self.storage.loader else { throw CacheError.updateWithoutLoader(in: self.name) }
+            return try await SourceWrite(of: key, in: self.memory, options: options).update(
+                loadingWith: loader,
+                makeValue
+            )
+        }
         guard let shared = self.shared else { return try self.memory.update(key, options: options, makeValue) }
         return try await shared.update(key, options: options, makeValue)
     }

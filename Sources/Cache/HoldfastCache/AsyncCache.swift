@@ -12,7 +12,10 @@ import HoldfastCore
 /// ```
 ///
 /// The comments describe a shared cache. In a local cache, each call is the call of the same name of ``Cache``: it needs no
-/// round trip, and no error of a tier can occur. ``Cache`` itself does not conform, because its changes do not suspend.
+/// round trip, and no error of a tier can occur. Under `withLock`, each read of a shared cache is at least
+/// ``CacheOptions/Consistency/confirmed``, and loads if the tier is down.
+///
+/// ``Cache`` itself does not conform, because its changes do not suspend.
 public protocol AsyncCache<Key, Value>: KeyedCache {
     /// The type of values.
     associatedtype Value: Sendable
@@ -29,6 +32,8 @@ public protocol AsyncCache<Key, Value>: KeyedCache {
 public struct CacheStorage<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     @usableFromInline
     let memory: Cache<Key, Value>
+    /// The loader of a ``LoadingCache``.
+    var loader: KeyLoader<Key, Value>?
 }
 
 extension AsyncCache {
@@ -136,7 +141,8 @@ extension AsyncCache {
     /// Returns the value of a key if the memory of this process has a fresh one.
     ///
     /// - Parameter key: The key.
-    /// - Returns: The value; always `nil` unless the cache's ``CacheOptions/consistency`` is `memory`.
+    /// - Returns: The value; always `nil` unless the cache's ``CacheOptions/consistency`` is `memory`, and in a shared
+    ///   cache under a lock.
     public func cached(_ key: Key) -> Value? { self.memory.cached(key) }
 
     /// Returns whether the memory of this process has a fresh value of a key.
@@ -168,6 +174,7 @@ extension AsyncCache {
     /// - Throws: ``CacheError`` with a code of the tier when it has to be asked and does not answer, or with code
     ///   ``CacheError/Code/invalidArgument`` at the level ``CacheOptions/Consistency/source``, which needs a loader.
     public func get(_ key: Key, consistency: CacheOptions.Consistency) async throws -> Value? {
+        let consistency = consistency == .memory && self.memory.isReadUnderLock ? .confirmed : consistency
         if let check = PartCheck(self.memory, level: consistency) {
             await check.dropOutdatedEntries(of: [self.memory.box(key)])
         }
@@ -188,9 +195,11 @@ extension AsyncCache {
         case .confirmed where !self.memory.isShared && !self.memory.isBroadcast:
             if let value = self.memory.cachedAtAnyLevel(key.unboxed()) { return self.memory.box(value: value) }
         case .confirmed:
-            let requirement = self.memory.requirement(.confirmed)
-            let read = ConsistentRead(cache: self.memory, requirement: requirement, options: self.options)
-            if let content = try await read.confirm([key], tags: self.memory.tags(of:))[key] { return content }
+            let options = self.options.with { $0.consistency = .confirmed }
+            var read = ConsistentRead(of: self.memory, options: options, isUnderLock: self.memory.isReadUnderLock)
+            var known: [BoxedKey: BoxedContent] = [:]
+            try await read.confirm([key], tags: self.memory.tags(of:), into: &known)
+            if let content = known[key] { return content }
             self.memory.countMiss(of: key)
             return nil
         case .source:

@@ -62,7 +62,7 @@ extension Cache {
         tags: Set<String>? = nil,
         of function: FunctionFingerprint? = nil
     ) -> Shard.FastRead {
-        guard level ?? self.options.consistency == .memory else {
+        guard level ?? self.options.consistency == .memory, !(self.hasTier && self.isReadUnderLock) else {
             self.observe(key, hash: hash)
             return .slowPath
         }

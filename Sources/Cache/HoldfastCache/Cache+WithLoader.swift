@@ -6,7 +6,7 @@ extension Cache {
     /// - Parameter loader: Loads the value of a key; throws ``NotFound`` when there is none.
     /// - Returns: This cache with its loader.
     public func withLoader(_ loader: @escaping @Sendable (Key) async throws -> Value) -> LoadingCache<Key, Value> {
-        self.withLoader { key, _ in try await loader(key) }
+        LoadingCache(self, loader: .one { key, _ in try await loader(key) })
     }
 
     /// Gives the cache a loader of one key that may set how its value is cached.
@@ -16,7 +16,8 @@ extension Cache {
     public func withLoader(_ loader: @escaping @Sendable (Key, LoadContext<Value>) async throws -> Value)
         -> LoadingCache<Key, Value>
     {
-        LoadingCache(self, loader: .one(loader))
+        self.noteLoaderWithTags()
+        return LoadingCache(self, loader: .one(loader))
     }
 
     /// Gives the cache a loader of several keys, so that reads need none.
@@ -26,7 +27,7 @@ extension Cache {
     public func withBatchLoader(_ loader: @escaping @Sendable ([Key]) async throws -> [Key: Value])
         -> LoadingCache<Key, Value>
     {
-        self.withBatchLoader { keys, _ in try await loader(keys) }
+        LoadingCache(self, loader: .batch { keys, _ in try await loader(keys) })
     }
 
     /// Gives the cache a loader of several keys that may set how each value is cached.
@@ -34,7 +35,8 @@ extension Cache {
     /// - Parameter loader: Loads the missing values of a read; see ``LoadContext/set(timeToLive:tags:for:)``.
     /// - Returns: This cache with its loader.
     public func withBatchLoader(_ loader: @escaping BatchLoader) -> LoadingCache<Key, Value> {
-        LoadingCache(self, loader: .batch(loader))
+        self.noteLoaderWithTags()
+        return LoadingCache(self, loader: .batch(loader))
     }
 }
 
@@ -44,7 +46,7 @@ extension AsyncCache {
     /// - Parameter loader: Loads the value of a key; throws ``NotFound`` when there is none.
     /// - Returns: This cache with its loader.
     public func withLoader(_ loader: @escaping @Sendable (Key) async throws -> Value) -> LoadingCache<Key, Value> {
-        self.withLoader { key, _ in try await loader(key) }
+        self.memory.withLoader(loader)
     }
 
     /// Gives the cache a loader of one key that may set how its value is cached.
@@ -64,7 +66,7 @@ extension AsyncCache {
     public func withBatchLoader(_ loader: @escaping @Sendable ([Key]) async throws -> [Key: Value])
         -> LoadingCache<Key, Value>
     {
-        self.withBatchLoader { keys, _ in try await loader(keys) }
+        self.memory.withBatchLoader(loader)
     }
 
     /// Gives the cache a loader of several keys that may set how each value is cached.

@@ -71,6 +71,9 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Whether the cache's consistency level lets memory alone answer a read.
     @usableFromInline
     let answersFromMemory: Bool
+    /// Whether other processes can change entries, so that a read under a lock has to ask the tier.
+    @usableFromInline
+    let hasTier: Bool
     /// The writer of the source; `nil` unless ``CacheConfiguration/writing`` is set.
     let source: SourceAccess<Key, Value>?
     let shards: [LockedShard<Key, Value>]
@@ -102,6 +105,7 @@ public final class Cache<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         self.tierClient = tierClient
         self.feeds = tierClient?.feeds ?? FeedBacklogs(clock: service.clock)
         self.peers = peers
+        self.hasTier = tierClient != nil
         let level = configuration.options.consistency
         self.answersFromMemory = level == .memory || level == .confirmed && tierClient == nil
         self.source = SourceAccess(configuration, name: name, service: service)
@@ -257,7 +261,7 @@ extension Cache {
     ///   ``CacheOptions/consistency`` requires the tier or the source.
     @inlinable
     public func cached(_ key: Key) -> Value? {
-        guard self.answersFromMemory else { return nil }
+        guard self.answersFromMemory, !(self.hasTier && self.isReadUnderLock) else { return nil }
         let hash = Self.hash(key)
         let revalidateBelow = self.generations.revalidateBelow
         switch self.fastRead(key, hash: hash, revalidateBelow: revalidateBelow, by: FastReader(countsMisses: true)) {
@@ -300,7 +304,7 @@ extension Cache {
     /// - Parameter key: The key.
     /// - Returns: Whether ``cached(_:)`` would return a value.
     public func contains(_ key: Key) -> Bool {
-        guard self.answersFromMemory else { return false }
+        guard self.answersFromMemory, !self.isReadUnderLock else { return false }
         let hash = Self.hash(key)
         let now = self.service.clock.now
         let revalidateBelow = self.generations.revalidateBelow
@@ -327,8 +331,8 @@ extension Cache {
     @inline(__always)
     public func set(_ value: Value, for key: Key, options: CacheOptions? = nil) throws(CacheError) {
         if self.validation != nil { try self.validate(value) }
-        if options != nil || !self.keyTags.isEmpty {
-            let options = try self.options(for: key, given: options)
+        if options != nil || !self.keyTags.isEmpty || self.keyTags.areSetByLoaders {
+            let options = try self.optionsOfWrite(of: key, given: options)
             self.passUpwards(options.tags)
             self.put(value, for: key, rule: LifetimeRule(options), tags: self.generations.tags(options.tags))
         } else {
@@ -463,6 +467,7 @@ extension Cache {
         options: CacheOptions? = nil,
         _ change: (Value?) throws -> Value?
     ) throws -> Value? {
+        guard self.source == nil else { throw CacheError.updateWithoutLoader(in: self.name) }
         let options = try self.options(for: key, given: options)
         self.passUpwards(options.tags)
         let rule = LifetimeRule(options)

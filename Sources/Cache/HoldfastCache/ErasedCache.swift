@@ -18,6 +18,8 @@ protocol ErasedCache: DependentCache {
     var feeds: FeedBacklogs { get }
     var isBroadcast: Bool { get }
     var writesBehind: Bool { get }
+    /// Whether the cache is shared, and the current task works under a lock.
+    var isReadUnderLock: Bool { get }
     var hasWeigher: Bool { get }
 
     /// Runs a closure under the lock of the shard of a key; use ``access(_:body:)``.
@@ -34,6 +36,10 @@ protocol ErasedCache: DependentCache {
     func profileGroup(of key: BoxedKey) -> String
     /// The state of a key that waits in the queue of write-behind.
     func queuedWrite(of key: BoxedKey) -> BoxedContent?
+    /// Returns a change of a key that is in a journal, or waits until none is ahead of the source; see ``WriteBehind``.
+    func lastJournalledChange(of key: BoxedKey, until deadline: Int64) async throws -> BoxedContent?
+    /// Notes that a loader has given an entry tags.
+    func noteLoaderWithTags()
     /// Applies an invalidation to memory and to dependent caches; its generation is `UInt64.max` if that is not known.
     func invalidate(_ scope: InvalidationScope, generation: UInt64, from origin: DependentCaches.Origin)
 }
@@ -85,8 +91,10 @@ extension Cache: ErasedCache {
 
     var clock: CacheClock { self.service.clock }
     var isBroadcast: Bool { self.peers != nil }
-    var writesBehind: Bool { self.source?.behind != nil }
+    var writesBehind: Bool { self.source?.journalled != nil }
     var hasWeigher: Bool { self.weigher != nil }
+    @usableFromInline
+    var isReadUnderLock: Bool { self.hasTier && HeldLocks.isAnyHeld }
 
     /// Boxes a key with its name in the tier, which claims, locks, messages and reports use too.
     func box(_ key: Key, hash: UInt64? = nil) -> BoxedKey {

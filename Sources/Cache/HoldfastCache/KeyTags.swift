@@ -9,6 +9,8 @@ final class KeyTags<Key: Sendable>: Sendable {
 
     @usableFromInline
     let hasRules: Atomic<Bool>
+    @usableFromInline
+    let hasLoaderWithTags = Atomic(false)
     private let rules: Mutex<[Rule]>
 
     init(_ rule: Rule?) {
@@ -18,6 +20,10 @@ final class KeyTags<Key: Sendable>: Sendable {
 
     @inlinable
     var isEmpty: Bool { !self.hasRules.load(ordering: .relaxed) }
+
+    /// Whether a loader can give entries tags, which a call that stores a value does not know.
+    @inlinable
+    var areSetByLoaders: Bool { self.hasLoaderWithTags.load(ordering: .relaxed) }
 
     func add(_ rule: @escaping Rule) {
         self.rules.withLock { $0.append(rule) }
@@ -44,6 +50,24 @@ extension Cache {
         if !self.keyTags.isEmpty { options.tags.formUnion(self.keyTags(key)) }
         try options.validate()
         return options
+    }
+
+    /// Returns the options of an entry that takes the place of a loaded one.
+    ///
+    /// Unless the call has tags of its own, each tag that a loader may have set has to reach it.
+    ///
+    /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument``.
+    @usableFromInline
+    func optionsOfWrite(of key: Key, given: CacheOptions?) throws(CacheError) -> CacheOptions {
+        var options = try self.options(for: key, given: given)
+        guard self.keyTags.areSetByLoaders, given.map(self.requiredTags(of:))?.isEmpty ?? true else { return options }
+        if options.tags.count >= CacheLimits.maximumTags { options.tags = [] }
+        options.tags.insert(CacheLimits.anyTag)
+        return options
+    }
+
+    func noteLoaderWithTags() {
+        if !self.keyTags.areSetByLoaders { self.keyTags.hasLoaderWithTags.store(true, ordering: .relaxed) }
     }
 }
 

@@ -18,8 +18,8 @@ public final class LoadingCache<Key: Hashable & Sendable, Value: Sendable>: Asyn
     let loader: KeyLoader<Key, Value>
 
     init(_ memory: Cache<Key, Value>, loader: KeyLoader<Key, Value>.Function) {
-        self.storage = CacheStorage(memory: memory)
         self.loader = KeyLoader(loader, isUsual: true)
+        self.storage = CacheStorage(memory: memory, loader: self.loader)
     }
 
     /// Returns the value of a key, and loads it if it is missing.

@@ -18,7 +18,15 @@ extension FileCacheTier: CountingTier {
     /// Frees the entries among a page of keys that were written before the last invalidation of all.
     package func discard(_ entries: InvalidEntries, after cursor: String?) async throws -> (count: Int, next: String?) {
         let page = try await self.keys(in: entries.namespace, prefix: "", after: cursor)
-        let (space, keys) = (Array(entries.namespace.utf8), page.keys.filter { $0 != entries.spared })
+        let space = Array(entries.namespace.utf8)
+        var unprotected: [String] = []
+        for key in page.keys where key != entries.spared {
+            // The next entry of the key takes the hold-off from this one.
+            if try await self.read([key], in: entries.namespace).entries.first?.holdOff == nil {
+                unprotected.append(key)
+            }
+        }
+        let keys = unprotected
         let outcome = try await self.writer.withRoom {
             try await self.change(space, isShort: false) { try $0.discardInvalid(among: keys, in: space) }
         }

@@ -245,11 +245,16 @@ package struct KeyValueTier: Sendable {
             prefix: ItemName.start(of: entries.namespace, keyPrefix: ""),
             after: cursor
         )
-        let invalid = page.items.filter {
+        return (try await self.discard(entries, among: page.items), page.next)
+    }
+
+    /// Frees the invalid entries among some items, from their first bytes, and returns their number.
+    package func discard(_ entries: InvalidEntries, among items: [KeyValueItem]) async throws -> Int {
+        let invalid = items.filter {
             entries.contains(ItemName(text: $0.name)?.key, envelope: EntryRecord($0.value)?.payload ?? [])
         }
         try await self.discard(invalid)
-        return (invalid.count, page.next)
+        return invalid.count
     }
 
     /// Counts the keys among names of items, for a server that tells no more without the values.

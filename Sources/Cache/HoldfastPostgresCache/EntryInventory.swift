@@ -31,11 +31,13 @@ struct EntryInventory: Sendable {
 
     private var table: String { "\"\(self.pool.settings.schema)\".cache_entries" }
 
-    /// Lists items with their first bytes, up to the generation of the envelope.
-    func heads(prefix: String, after cursor: String?) async throws -> (items: [KeyValueItem], next: String?) {
+    /// Lists items with their first bytes, by default up to the generation of the envelope.
+    func heads(prefix: String, after cursor: String?, bytes: Int = 84) async throws -> (
+        items: [KeyValueItem], next: String?
+    ) {
         let rows = try await self.query(
             """
-            SELECT pg_catalog.concat_ws(E'\\t', key, \(Self.item(bytes: "84"))) FROM \(self.table)
+            SELECT pg_catalog.concat_ws(E'\\t', key, \(Self.item(bytes: String(bytes)))) FROM \(self.table)
             WHERE \(Self.range) ORDER BY key LIMIT \(Self.listedRows)
             """,
             within: Self.bounds(prefix, after: cursor)

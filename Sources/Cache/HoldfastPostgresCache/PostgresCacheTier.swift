@@ -197,7 +197,14 @@ public final class PostgresCacheTier: CacheTier, CountingTier, ClaimingTier, Tag
     }
 
     package func discard(_ entries: InvalidEntries, after cursor: String?) async throws -> (count: Int, next: String?) {
-        try await self.tier.discard(entries, after: cursor)
+        // A hold-off follows the tags.
+        let prefix = ItemName.start(of: entries.namespace, keyPrefix: "")
+        let page = try await EntryInventory(pool: self.pool).heads(
+            prefix: prefix,
+            after: cursor,
+            bytes: EntryHead.longest
+        )
+        return (try await self.tier.discard(entries, among: page.items), page.next)
     }
 
     package func exists() async throws -> Bool {

@@ -82,7 +82,7 @@ public final class PostgresLockStore: LockStore {
         modes: Set(LockMode.Kind.allCases),
         converts: true,
         showsWaits: true
-    ).backdating.withTimesAsTokens
+    ).backdating
     /// The connections.
     public let pool: PostgresPool
 

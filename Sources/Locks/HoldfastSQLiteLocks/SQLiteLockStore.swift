@@ -57,7 +57,7 @@ public final class SQLiteLockStore: LockStore, DetachableStore {
         modes: Set(LockMode.Kind.allCases),
         converts: true,
         showsWaits: true
-    ).backdating.withTimesAsTokens
+    ).backdating
 
     /// The interval at which the store checks whether the processes ahead of waiting requests are alive.
     ///

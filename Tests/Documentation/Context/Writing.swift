@@ -11,9 +11,11 @@ struct OrderWriter: CacheWriter {
 struct Source: Sendable {
     func order(_ id: Int) async throws -> Order { Order() }
     func upsert(_ id: Int, _ order: Order?, ifOlderThan version: UInt64) async throws {}
+    func upsertAll(_ changes: [CacheChange<Int, Order>]) async throws {}
 }
 
 let database = Source()
 let holdfast: HoldfastService = placeholder()
 let order = Order()
 let orders: LoadingCache<Int, Order> = placeholder()
+let views: LoadingCache<String, Int> = placeholder()

@@ -2,6 +2,7 @@
 
 package import HoldfastCache
 import HoldfastCore
+import HoldfastTestSupport
 import HoldfastTesting
 import Synchronization
 

@@ -340,6 +340,8 @@ package final class CacheWorkload: Sendable {
             row.version = self.nextVersion(above: old?.version ?? 0)
             row.changeVersion = old?.changeVersion ?? 0
             row.isDirect = true
+            // With a writer, an update would change the source again.
+            if announcement == .update, self.plan.writing != .aside { announcement = .set }
             switch announcement {
             case .set where row.isRemoved, .shortSet where row.isRemoved: announcement = .remove
             // An expired value may be served as a stale one.

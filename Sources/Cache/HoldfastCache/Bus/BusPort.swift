@@ -150,7 +150,9 @@ final class BusPort: Sendable {
     }
 
     /// Waits until the removals of a cache that are queued now are sent, unless the bus fails or a time passes.
-    func awaitRemovals(of namespace: String, for limit: Duration) async {
+    ///
+    /// - Returns: `false` if the wait has ended early, although the bus is not known to be down.
+    func awaitRemovals(of namespace: String, for limit: Duration) async -> Bool {
         let queued = self.removalCounts(of: namespace).queued
         let end = self.clock.instant(of: self.clock.now.after(limit))
         while self.isListening {
@@ -160,10 +162,12 @@ final class BusPort: Sendable {
                 state.senders.append(event)
                 return true
             }
-            guard mustWait else { return }
+            guard mustWait else { break }
             if await event.wait(until: end, on: self.clock.sleeper) == .signal { continue }
-            return self.state.withLock { $0.senders.removeAll { $0 === event } }
+            self.state.withLock { $0.senders.removeAll { $0 === event } }
+            return false
         }
+        return true
     }
 
     private func wakeSenders() {

@@ -221,6 +221,15 @@ package struct Envelope: Sendable, Hashable {
         return bytes[(Self.magic.count + 3)...].prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
     }
 
+    /// The most bytes that an envelope has up to the end of its tags.
+    static let longestHead = 16 << 10
+
+    /// Whether a write has given an encoded entry a hold-off, from its first bytes.
+    static func hasHoldOff(_ bytes: [UInt8]) -> Bool {
+        var reader = ByteReader(bytes[...])
+        return (try? Self.readHead(from: &reader))?.0.holdOff ?? 0 > 0
+    }
+
     /// Whether an encoded entry stands for a removal.
     static func isTombstone(_ bytes: [UInt8]) -> Bool {
         var reader = ByteReader(bytes[...])

@@ -137,14 +137,17 @@ package struct TierEditor: Sendable {
         for draft in drafts { try draft.validate(in: self.namespace) }
         // Read first, so that invalidations from now on apply to the values.
         let generation = try await self.tier.read([], in: self.namespace).marks.current
+        let holdOffs = try await self.holdOffs(of: drafts.map(\.key))
         var conditions: [TierWrite.Condition?] = drafts.map { _ in .always }
         if isOnlyIfAbsent {
             conditions = try await self.inspector.inspect(keys: drafts.map(\.key)).map { found in
                 found.standing == nil || found.standing == .over ? .version(found.version) : nil
             }
         }
-        let writes = try zip(drafts, conditions).compactMap { draft, condition in
-            try condition.map { try self.entry(of: draft, as: format, generation: generation, if: $0) }
+        let writes = try drafts.indices.compactMap { index in
+            try conditions[index].map {
+                try self.entry(of: drafts[index], as: format, generation: generation, holdOff: holdOffs[index], if: $0)
+            }
         }
         var written: ArraySlice<UInt64?>
         do {
@@ -160,6 +163,16 @@ package struct TierEditor: Sendable {
         return Written(versions: versions, untold: untold)
     }
 
+    /// Returns what is left of the hold-off of each key.
+    private func holdOffs(of keys: [String]) async throws -> [Duration?] {
+        var holdOffs: [Duration?] = []
+        for batch in keys.batches {
+            holdOffs += try await self.tier.read(batch.map { self.inspector.box($0).name }, in: self.namespace).entries
+                .map(\.holdOff)
+        }
+        return holdOffs
+    }
+
     /// Does for written values what a service does in the background.
     private func doUpkeep(for drafts: [Draft]) async {
         let traits = self.tier.traits
@@ -173,12 +186,18 @@ package struct TierEditor: Sendable {
         _ = try? await TagRetention.agree(on: longest, for: self.namespace, in: trimmer)
     }
 
-    private func entry(of draft: Draft, as format: EntryFormat, generation: UInt64, if condition: TierWrite.Condition)
+    private func entry(
+        of draft: Draft,
+        as format: EntryFormat,
+        generation: UInt64,
+        holdOff: Duration?,
+        if condition: TierWrite.Condition
+    )
         throws -> TierChange.Entry
     {
         let key = self.inspector.box(draft.key)
         let lifetime = Lifetime(draft.options, isNegative: false, now: 0)
-        let metadata = EntryMetadata(lifetime, now: 0)
+        let metadata = EntryMetadata(lifetime, now: 0).holdingOff(for: holdOff, freshForAtMost: holdOff ?? .zero)
         var envelope = metadata.envelope(codec: format.codec, generation: generation)
         envelope.writer = self.writer
         envelope.tags = draft.ownTags
@@ -202,6 +221,9 @@ package struct TierEditor: Sendable {
     /// - Throws: ``CacheError``; any of the keys may have been removed then.
     @discardableResult
     package func remove(_ keys: [String]) async throws -> [UInt64] {
+        // A write to the source may be under way, whose hold-off has to outlast the removal.
+        self.route.keepHoldOff(try? await self.holdOffs(of: keys).compactMap(\.self).max())
+        defer { self.route.keepHoldOff(nil) }
         let versions = try await self.make { try await $0.remove(keys.map(self.inspector.box)) }
         try await self.tell()
         return versions
@@ -325,6 +347,7 @@ package struct TierEditor: Sendable {
         let namespace: String
         let names: HiddenNames?
         private let tier: any CacheTier
+        private let keptHoldOff = Mutex<HoldOff?>(nil)
 
         init(_ cache: TierInspector, origin: UInt64) {
             (self.tier, self.namespace) = (cache.tier, cache.namespace)
@@ -332,6 +355,13 @@ package struct TierEditor: Sendable {
             var outbox = BusOutbox(origin: origin, hasFallback: cache.tier.traits.hasFallback)
             outbox.keyspace = cache.tier.keyspace
             self.outbox = Mutex(outbox)
+        }
+
+        var holdOff: HoldOff? { self.keptHoldOff.withLock { $0 } }
+
+        /// Makes removals begin a hold-off of a length; `nil` for none.
+        func keepHoldOff(_ duration: Duration?) {
+            self.keptHoldOff.withLock { $0 = duration.map { HoldOff(loadLease: $0 / 4, codec: 0) } }
         }
 
         func send<Answer: Sendable>(_ kind: TierCall, call: @escaping TierCall.Body<Answer>) async throws -> Answer {

@@ -48,14 +48,14 @@ struct BatchRead {
         BoxedContent]
     {
         defer { for case (let read, .wait(let load, let caller, _, _)) in self.waits { read.leave(load, as: caller) } }
-        let requirement = self.cache.requirement(self.isPrefetch ? .memory : self.options.consistency)
-        if !self.isPrefetch, let check = PartCheck(self.cache, level: self.options.consistency) {
-            try await check.run(for: keys, options: self.options)
+        var first = ConsistentRead(of: self.cache, options: self.options, isUnderLock: self.cache.isReadUnderLock)
+        if !self.isPrefetch {
+            if let check = PartCheck(self.cache, level: first.requirement.level) {
+                try await check.run(for: keys, options: self.options)
+            }
+            if first.requirement.isStrict { self.contents = try await first.begin(keys, tags: tags) }
         }
-        if requirement.isStrict {
-            self.contents = try await ConsistentRead(cache: self.cache, requirement: requirement, options: self.options)
-                .begin(keys, tags: tags)
-        }
+        let requirement = self.isPrefetch ? .none : first.requirement
         var reads: [KeyRead] = []
         for key in keys where self.contents[key] == nil {
             var read = KeyRead(cache: self.cache, key: key, options: self.options, loader: self.loader)

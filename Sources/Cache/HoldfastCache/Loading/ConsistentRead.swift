@@ -11,19 +11,42 @@ import HoldfastCore
 ///    share the next one.
 ///
 /// The other keys continue as a ``KeyRead``, which joins only loads that the ``Requirement`` accepts.
+///
+/// A lock can pass to its next holder faster than a message, so a read under a lock is at least `confirmed`. It goes on
+/// at the level `source` where the tier cannot vouch for a value: during its outage, and during a ``HoldOff``.
 struct ConsistentRead {
     let cache: any ErasedCache
-    let requirement: Requirement
     let options: CacheOptions
+    /// What the read demands of a load.
+    private(set) var requirement: Requirement
     /// The function with `@Cached` that reads.
     var function: FunctionFingerprint?
+    private let isUnderLock: Bool
+
+    init(of cache: any ErasedCache, options: CacheOptions, isUnderLock: Bool) {
+        self.cache = cache
+        self.options = options
+        self.isUnderLock = isUnderLock
+        self.requirement = cache.requirement(
+            isUnderLock && options.consistency == .memory ? .confirmed : options.consistency
+        )
+    }
 
     /// Performs the steps for keys, each of which requires the tags that `tags` returns.
     ///
     /// - Returns: The contents of the keys that need no load.
     /// - Throws: ``CacheError``, ``FunctionFingerprint/Conflict`` or `CancellationError`.
-    func begin(_ keys: [BoxedKey], tags: (BoxedKey) -> Set<String>) async throws -> [BoxedKey: BoxedContent] {
-        let known = self.requirement.level == .confirmed ? try await self.confirm(keys, tags: tags) : [:]
+    mutating func begin(_ keys: [BoxedKey], tags: (BoxedKey) -> Set<String>) async throws -> [BoxedKey: BoxedContent] {
+        var known: [BoxedKey: BoxedContent] = [:]
+        if self.requirement.level == .confirmed {
+            do {
+                try await self.confirm(keys, tags: tags, into: &known)
+            } catch let error as CacheError
+                where self.isUnderLock && [.tierUnavailable, .tierRefused].contains(error.code)
+            {
+                self.requirement = self.cache.requirement(.source)
+            }
+        }
         try await self.cache.awaitEarlierLoads(
             of: keys.filter { known[$0] == nil },
             unfitFor: self.requirement,
@@ -33,17 +56,24 @@ struct ConsistentRead {
         return known
     }
 
-    /// Returns the fresh entries of the tier, and stores them in memory.
+    /// Finds the changes in journals and the fresh entries of the tier, and stores those in memory.
     ///
     /// - Throws: ``CacheError`` when the tier cannot confirm one of the keys.
-    func confirm(_ keys: [BoxedKey], tags: (BoxedKey) -> Set<String>) async throws -> [BoxedKey: BoxedContent] {
+    mutating func confirm(
+        _ keys: [BoxedKey],
+        tags: (BoxedKey) -> Set<String>,
+        into known: inout [BoxedKey: BoxedContent]
+    )
+        async throws
+    {
         let cache = self.cache
         guard !cache.isBroadcast else { throw CacheError.cannotConfirm }
-        guard let tierClient = cache.tierClient else { return [:] }
-        var known: [BoxedKey: BoxedContent] = [:]
-        for key in keys where cache.writesBehind { known[key] = cache.queuedWrite(of: key) }
+        guard let tierClient = cache.tierClient else { return }
+        defer { for key in known.keys { cache.countMiss(of: key) } }
         // A key that is too long for the tier has no entry there.
-        let asked = keys.filter { known[$0] == nil && $0.name.utf8.count <= CacheLimits.maximumKey }
+        let keys = keys.filter { $0.name.utf8.count <= CacheLimits.maximumKey }
+        if cache.writesBehind { known = try await self.journalledChanges(of: keys) }
+        let asked = keys.filter { known[$0] == nil }
         let lookups = try await cache.fetch(
             asked,
             from: tierClient,
@@ -51,12 +81,28 @@ struct ConsistentRead {
             level: .confirmed,
             tags: tags
         )
-        for case (let key, .found(let found)) in zip(asked, lookups) where found.freshness == .fresh {
-            if let conflict = self.function?.conflict(with: found.metadata.entityTag) { throw conflict }
-            known[key] = found.content
+        for (key, lookup) in zip(asked, lookups) {
+            if self.isUnderLock, lookup.keyState?.holdOffEnd != nil {
+                self.requirement = cache.requirement(.source)
+            } else if case .found(let found) = lookup, found.freshness == .fresh {
+                if let conflict = self.function?.conflict(with: found.metadata.entityTag) { throw conflict }
+                known[key] = found.content
+            }
         }
-        for key in known.keys { cache.countMiss(of: key) }
-        return known
+    }
+
+    private func journalledChanges(of keys: [BoxedKey]) async throws -> [BoxedKey: BoxedContent] {
+        let (cache, deadline) = (self.cache, self.cache.now.after(self.options.hardTimeout))
+        var changes: [BoxedKey: BoxedContent] = [:]
+        for batch in keys.batches {
+            try await withThrowingTaskGroup(of: (BoxedKey, BoxedContent?).self) { group in
+                for key in batch {
+                    group.addTask { (key, try await cache.lastJournalledChange(of: key, until: deadline)) }
+                }
+                for try await (key, content) in group { changes[key] = content }
+            }
+        }
+        return changes
     }
 }
 

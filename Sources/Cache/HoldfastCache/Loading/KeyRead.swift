@@ -59,6 +59,8 @@ struct KeyRead: Sendable {
     var requirement = Requirement.none
     /// Whether the caller has waited for one load in vain, and that of another process would probably be no better.
     var isUrgent = false
+    /// Whether the caller holds the write lock of the key, and so reads as under any other lock.
+    var isUnderLock = false
 
     /// The tags of this key, which its options include.
     var ownTags: Set<String> = [] { didSet { self.options.tags.formUnion(self.ownTags) } }
@@ -89,15 +91,19 @@ struct KeyRead: Sendable {
     }
 
     private func readAtLevel() async throws -> BoxedContent {
-        if let check = PartCheck(self.cache, level: self.options.consistency) {
+        var first = ConsistentRead(
+            of: self.cache,
+            options: self.options,
+            isUnderLock: self.isUnderLock || self.cache.isReadUnderLock
+        )
+        if let check = PartCheck(self.cache, level: first.requirement.level) {
             try await check.run(for: [self.key], options: self.options)
         }
-        guard self.options.consistency != .memory else { return try await self.readOrLoad() }
-        var read = self
-        read.requirement = self.cache.requirement(self.options.consistency)
-        var first = ConsistentRead(cache: self.cache, requirement: read.requirement, options: self.options)
+        guard first.requirement.isStrict else { return try await self.readOrLoad() }
         first.function = self.function
         if let content = try await first.begin([self.key], tags: { _ in self.ownTags })[self.key] { return content }
+        var read = self
+        read.requirement = first.requirement
         return try await read.readOrLoad()
     }
 

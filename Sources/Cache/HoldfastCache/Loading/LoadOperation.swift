@@ -543,6 +543,11 @@ final class LoadOperation: Sendable {
     ) -> [LoadResult] {
         var settings = loader.close()
         let settingsOfKeys = loader.settingsOfKeys.withLock { $0 }
+        if settings.saysTags || !settings.inherited.isEmpty
+            || settingsOfKeys.contains(where: { !$0.value.tags.isEmpty })
+        {
+            self.cache.noteLoaderWithTags()
+        }
         if loader.loads.allSatisfy(\.isPrefetch) { settings.restrictToGuess() }
         // The tier may know nothing of an invalidation that this cache has from another one.
         let isOutdated =
@@ -824,7 +829,8 @@ final class LoadOperation: Sendable {
         let now = self.cache.now
         // The tier may have removed the tombstones of earlier removals by then.
         guard now <= load.startedAt.after(self.options.hardTimeout) else { return nil }
-        let loadTime = now - load.startedAt - self.queueTime
+        // With a journal, readers tell a loaded entry from a written one by this time.
+        let loadTime = max(now - load.startedAt - self.queueTime, self.cache.writesBehind ? 1 : 0)
         let lifetime = Lifetime(options, isNegative: isNegative, now: now, loadTime: loadTime)
         let metadata = EntryMetadata(
             lifetime,

@@ -70,8 +70,35 @@ final class GuardedLocks: Sendable {
     /// Whether fencing tokens grow over restarts of this process.
     var hasLastingTokens: Bool { self.locks.capabilities.scope != .process }
 
-    /// Whether the store is known to use microseconds since 1970 as fencing tokens.
-    var hasTimesAsTokens: Bool { self.locks.capabilities.hasTimesAsTokens == true }
+    /// Whether the store can be asked for its time.
+    var hasClock: Bool { self.hasLastingTokens && (self.locks.store is any JobStore || self.timestamps != nil) }
+
+    private var timestamps: (any TimestampingStore)? { self.locks.store as? any TimestampingStore }
+
+    /// Reads the clock of the store, in microseconds since 1970; `nil` if that is the clock of this host.
+    ///
+    /// - Throws: `LockError`, or `CancellationError`.
+    func time() async throws -> UInt64? {
+        try await self.gate.ask(by: nil, within: self.limit) {
+            if let store = self.timestamps { return try await store.timestamp() }
+            let time = try await (self.locks.store as? any JobStore)?.timeOfDay()
+            return time.map { UInt64(clamping: $0.nanoseconds / 1000) }
+        }
+    }
+
+    /// Returns a number above those of all earlier holders of a lock, and below those of later ones.
+    ///
+    /// It is the time of the store, unless that has only counters; `nil` for locks that end with this process.
+    ///
+    /// - Throws: `LockError`, or `CancellationError`.
+    func rank(of lease: Lease) async throws -> UInt64? {
+        guard self.hasLastingTokens else { return nil }
+        guard self.timestamps != nil else { return lease.fencingToken.rawValue }
+        let time = try await self.time()
+        // A holder that was paused may have read the clock after its successor.
+        try lease.checkValid()
+        return time
+    }
 
     /// Acquires a lock if it is free.
     ///
@@ -105,6 +132,13 @@ final class GuardedLocks: Sendable {
     /// - Throws: `LockError`, or `CancellationError`.
     func wait(for resource: Resource, options: LockOptions) async throws -> Lease {
         try await self.gate.callDirectly(by: nil) { try await self.locks.acquire(resource, options: options) }
+    }
+
+    /// Asks the holder of a lock to release it soon.
+    ///
+    /// - Throws: `LockError`, or `CancellationError`.
+    func revoke(_ resource: Resource) async throws {
+        _ = try await self.gate.ask(by: nil, within: self.limit) { try await self.locks.revoke(resource) }
     }
 
     /// Returns the holders and waiters of a lock.

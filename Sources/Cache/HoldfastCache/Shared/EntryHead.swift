@@ -3,7 +3,7 @@
 /// What decides whether an entry is invalidated, for a tier that deletes such entries without reading their values.
 package struct EntryHead: Sendable {
     /// The most bytes that an envelope has up to the end of its tags.
-    package static let longest = 16 << 10
+    package static let longest = Envelope.longestHead
 
     private let key: String
     private let envelope: Envelope

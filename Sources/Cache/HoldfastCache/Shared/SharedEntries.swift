@@ -29,7 +29,8 @@ struct SharedEntries<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     func name(of key: Key) -> String { self.memory.box(key).name }
 
     func set(_ value: Value, for key: Key, options: CacheOptions?) async throws {
-        let options = try self.checked(options, for: key)
+        let options = try self.memory.optionsOfWrite(of: key, given: options)
+        self.memory.passUpwards(options.tags)
         try await self.withRecovery {
             try await self.store(.value(value), for: key, options: options, purpose: .change)
         }
@@ -65,7 +66,8 @@ struct SharedEntries<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         options: CacheOptions?,
         _ makeValue: (Value?) throws -> Value?
     ) async throws -> Value? {
-        let options = try self.checked(options, for: key)
+        let options = try self.memory.options(for: key, given: options)
+        self.memory.passUpwards(options.tags)
         try await self.awaitStart()
         let outer = RunningLoader.reading(self.memory.dependents)
         return try await CacheLimits.pausesBetweenAttempts.untilWritten(on: self.memory.service.clock.sleeper) {
@@ -193,13 +195,6 @@ struct SharedEntries<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         } catch let error as CancellationError where RecordedWork.isRunning {
             self.memory.invalidationFailed(error)
         }
-    }
-
-    /// Validates the options of a new entry, and passes its tags to the loader that makes it.
-    func checked(_ options: CacheOptions?, for key: Key) throws(CacheError) -> CacheOptions {
-        let options = try self.memory.options(for: key, given: options)
-        self.memory.passUpwards(options.tags)
-        return options
     }
 
     func remove(_ key: Key) async throws { try await self.remove([key]) }

@@ -29,7 +29,7 @@ final class TierClient: Sendable {
     let loadLocks: GuardedLocks?
     /// Whether the tier or a lock service lets one process load a key for all.
     let hasLoadGuard: Bool
-    /// The hold-off that follows each removal; `nil` without write-through.
+    /// The hold-off that follows each removal; `nil` unless writes wait for the source.
     let holdOff: HoldOff?
     let clock: CacheClock
     /// The key with a text.
@@ -66,7 +66,7 @@ final class TierClient: Sendable {
         let canClaim = service.claims?.canClaim == true
         self.loadLocks = configuration.guardsLoadsWithLocks || !canClaim ? service.locks : nil
         self.hasLoadGuard = canClaim || self.loadLocks != nil
-        if case .through? = configuration.writing?.mode {
+        if configuration.writing?.waitsForSource == true {
             self.holdOff = HoldOff(loadLease: configuration.loadLease, codec: codec.id)
         } else {
             self.holdOff = nil
@@ -402,6 +402,8 @@ final class TierClient: Sendable {
 
     /// The label of the locks under which keys are loaded.
     static let lockLabel = "cache fill"
+    /// The label of the locks under which keys are written to the source.
+    static let writeLabel = "cache write"
 
     /// Returns the options of a lock under which a key is loaded, or written to the source.
     func lockOptions(label: String) -> LockOptions {

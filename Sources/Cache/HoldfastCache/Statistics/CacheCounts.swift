@@ -120,7 +120,7 @@ extension Cache {
         statistics.writeFailures &+= counts.failures
         statistics.writeRetries = counts.retries
         statistics.coalescedWrites = counts.coalesced
-        statistics.parkedWrites = counts.parked
+        statistics.parkedWrites = behind.journal == nil ? 0 : counts.parked
         statistics.pendingWrites = pending
         statistics.deadLetters = dead
     }

@@ -114,9 +114,8 @@ struct CacheEventLog: CacheObserver {
             )
         case .deadLettersFull(let cache):
             self.log("too many dead letters; a change is tried again instead", at: .warning, fields: .cache(cache))
-        case .writesLeft(let cache, let count, let isJournaled):
-            let what = isJournaled ? "stopped with changes left in the journal" : "stopped with changes that are lost"
-            self.log(what, at: isJournaled ? .info : .error, fields: .cache(cache), .count(count))
+        case .writesLeft(let cache, let count):
+            self.log("stopped with changes left in the journal", at: .info, fields: .cache(cache), .count(count))
         case .journalTorn(let cache, let bytes):
             self.log(
                 "journal ended with an incomplete record, which was cut off",

@@ -72,10 +72,8 @@ public enum CacheEvent: Sendable {
     case writeParked(cache: String, attempts: Int, error: any Error)
     /// A change is retried instead of becoming a dead letter, because there are too many.
     case deadLettersFull(cache: String)
-    /// The service stopped before all changes were written.
-    ///
-    /// The next run writes them if there is a journal; otherwise they are lost.
-    case writesLeft(cache: String, count: Int, isJournaled: Bool)
+    /// The service stopped with changes in the journal, which its next run writes.
+    case writesLeft(cache: String, count: Int)
     /// An incomplete record at the end of a journal was cut off.
     case journalTorn(cache: String, bytes: Int)
     /// A journal has changes that this program cannot read.

@@ -59,10 +59,13 @@ package struct InvalidEntries: Sendable {
     }
 
     /// Returns whether an entry is one of them, from the first bytes of its envelope.
+    ///
+    /// One with a hold-off is not, because the next entry of its key takes that from it.
     package func contains(_ key: String?, envelope: some Sequence<UInt8>) -> Bool {
-        guard key == nil || key != self.spared, let own = Envelope.generation(of: Array(envelope.prefix(16))) else {
-            return false
-        }
+        let head = Array(envelope.prefix(Envelope.longestHead))
+        guard key == nil || key != self.spared, let own = Envelope.generation(of: head),
+            !Envelope.hasHoldOff(head)
+        else { return false }
         // Generations follow the clock, so one that is decades ahead was doubled by a `FallbackTier`.
         return (own > self.generation &+ self.generation / 2 ? TierSide.primary.inward(own) : own) < self.generation
     }

@@ -55,17 +55,16 @@ public struct CacheChange<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     public let action: CacheAction<Value>
     /// The version, which grows with each change of a key.
     ///
-    /// For write-through under a lock it is the fencing token. Otherwise it is the time in microseconds since 1970, so
-    /// it also grows over restarts, and between processes as far as their clocks agree. Store it in 64 bits. With a
-    /// ``WriteBehindOptions/firstVersion`` above 1, versions without a lock count up from there instead.
-    ///
-    /// The lock is `cache-write/NAME/KEY`; locks in memory are treated as none. While the lock service is down and
-    /// `lockOutage` is `proceedLocally`, the version is the store's time, estimated from the last token or else from
-    /// this machine's clock. If the store's tokens are not timestamps, the write throws `lockUnavailable` instead.
-    /// A journal keeps versions growing when the clock is set back.
+    /// It is the time of the lock store in microseconds since 1970, so it also grows over restarts and from one process
+    /// to the next, whatever their own clocks say. Store it in 64 bits. In a shared cache it is taken under the lock
+    /// `cache-write/NAME/KEY`. A process that has never reached a lock store uses the clock of its host, or counts up from
+    /// a ``WriteBehindOptions/firstVersion`` above 1. A custom store that tells no time gives write-through its tokens.
     public let version: UInt64
     /// The number of this attempt, from 1.
     public let attempt: Int
+
+    /// The new value; `nil` for a removal.
+    public var value: Value? { if case .set(let value) = self.action { value } else { nil } }
 
     /// Creates a change.
     public init(key: Key, action: CacheAction<Value>, version: UInt64, attempt: Int = 1) {

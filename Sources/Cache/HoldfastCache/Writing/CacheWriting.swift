@@ -14,6 +14,9 @@ public struct CacheWriting<Key: Hashable & Sendable, Value: Sendable>: Sendable 
     private(set) var mode: Mode
     let firstVersion: UInt64
 
+    /// Whether a call returns only when the source has its change.
+    var waitsForSource: Bool { if case .behind(_, _?) = self.mode { false } else { true } }
+
     /// Write-through: writes to the source first and then to the cache, while the caller waits.
     ///
     /// - Parameters:
@@ -24,9 +27,24 @@ public struct CacheWriting<Key: Hashable & Sendable, Value: Sendable>: Sendable 
         CacheWriting(writer: writer, mode: .through, firstVersion: firstVersion)
     }
 
-    /// Write-behind: writes to the cache at once, and to the source soon after, several changes at a time.
+    /// Write-through with a closure as the writer.
     ///
-    /// > Important: Changes that are not written when the process dies are lost. Use a journal to keep them.
+    /// ```swift
+    /// $0.writing = .through { change in try await database.upsert(change.key, change.value, ifOlderThan: change.version) }
+    /// ```
+    ///
+    /// - Parameter write: Writes the change of one key to the source, by the rules of ``CacheWriter``.
+    /// - Returns: The setting.
+    public static func through(_ write: @escaping @Sendable (CacheChange<Key, Value>) async throws -> Void)
+        -> CacheWriting
+    {
+        self.through(ClosureWriter(writeOne: write))
+    }
+
+    /// Write-behind without a journal: writes several changes at a time, and each caller waits for its batch.
+    ///
+    /// A failed change is tried again until ``WriteBehindOptions/attemptTimeout`` after its call, which then throws the
+    /// error of the writer; at once, if that is permanent. So there are no dead letters.
     ///
     /// - Parameters:
     ///   - writer: Writes to the source.
@@ -37,6 +55,8 @@ public struct CacheWriting<Key: Hashable & Sendable, Value: Sendable>: Sendable 
         configure: (inout WriteBehindOptions) -> Void = { _ in }
     ) -> CacheWriting {
         var options = WriteBehindOptions()
+        options.maximumDelay = .milliseconds(2)
+        options.longestPause = .seconds(1)
         configure(&options)
         return CacheWriting(writer: writer, mode: .behind(options, nil), firstVersion: options.firstVersion)
     }
@@ -111,16 +131,24 @@ public struct CacheWriting<Key: Hashable & Sendable, Value: Sendable>: Sendable 
     }
 }
 
+/// A writer that is given one change at a time.
+private struct ClosureWriter<Key: Hashable & Sendable, Value: Sendable>: CacheWriter {
+    let writeOne: @Sendable (CacheChange<Key, Value>) async throws -> Void
+
+    func write(_ changes: [CacheChange<Key, Value>]) async throws {
+        for change in changes { try await self.writeOne(change) }
+    }
+}
+
 /// Options of write-behind.
 ///
-/// A read of a key whose change is not written yet gets the changed value, even if that has left the memory. Between
+/// With a journal, a read of a key whose change is not written yet gets the changed value, even if that has left the memory. Between
 /// the start of the service and the opening of the journal, a read can get the value of the source.
 ///
-/// **In a shared cache**, other processes see a change at once. If the tier drops the entry or is down, they can load
-/// the old value until the source has the change. The writing process then gives the key a new version in the tier,
-/// which displaces older values everywhere and takes two or three round trips for a batch. A journal keeps the change
-/// until that has succeeded. Without one, a crash can leave a value in the tier that differs from the source until it
-/// expires.
+/// **In a shared cache**, other processes see such a change at once. If the tier drops the entry or is down, their reads
+/// outside of a lock can load the old value until the source has the change. The writing process then gives the key a
+/// new version in the tier, which displaces older values everywhere and takes two or three round trips for a batch.
+/// The journal keeps the change until that has succeeded.
 public struct WriteBehindOptions: Sendable {
     /// What a caller gets when the queue is full.
     public enum Overflow: Sendable, Hashable {
@@ -139,7 +167,7 @@ public struct WriteBehindOptions: Sendable {
     public var maximumBatch = 100
     /// How long a change waits for others to write with it.
     ///
-    /// 100 ms by default.
+    /// 100 ms by default, and 2 ms without a journal.
     ///
     /// Changes of the same key meanwhile are combined into one. A full batch does not wait.
     public var maximumDelay: Duration = .milliseconds(100)
@@ -175,11 +203,11 @@ public struct WriteBehindOptions: Sendable {
     ///
     /// After a call that has written nothing, changes of its kind pause, because the source may be down: new changes, or
     /// retries. The halves of a failed batch pause only after more failures than one refused change explains. A change
-    /// that failed alone also has a pause of its own.
+    /// that failed alone also has a pause of its own. A full batch of new changes does not pause.
     public var shortestPause: Duration = .milliseconds(50)
     /// The longest pause after a failure.
     ///
-    /// 30 s by default.
+    /// 30 s by default, and 1 s without a journal.
     public var longestPause: Duration = .seconds(30)
     /// The maximum number of dead letters.
     ///
@@ -195,7 +223,7 @@ public struct WriteBehindOptions: Sendable {
     /// The version from which changes are counted, unless a journal has a higher one.
     ///
     /// With 1, the default, versions are times (``CacheChange/version``). Any other number must be higher than all
-    /// versions that the source has stored, at each start.
+    /// versions that the source has stored, at each start. Under a lock, a version is at least the time of its store.
     public var firstVersion: UInt64 = 1
 
     /// The former name of ``attemptTimeout``.

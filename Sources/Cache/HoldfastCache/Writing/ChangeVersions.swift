@@ -1,69 +1,90 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import Holdfast
 import HoldfastCore
 import Synchronization
 
-/// Makes the versions of the changes of one cache.
+/// Makes the versions of the changes of one cache, which are microseconds since 1970 by the clock of the lock store.
 ///
 /// A source may ignore each change whose version is not above the stored one. Versions must therefore grow over
-/// restarts, and from one process to the next.
+/// restarts, and from one process to the next. Under a lock, they come from the rank of its lease. Without one, they
+/// come from the last reading of the store's clock and the time since then.
 final class ChangeVersions: Sendable {
     private struct State {
         var last: UInt64
-        /// The last fencing token, and when it arrived.
-        var token: (value: UInt64, at: Int64)?
+        /// The last time of the store, and when it arrived.
+        var reading: (time: UInt64, at: Int64)?
+        /// When the clock of the store was last asked for, or a rank arrived.
+        var checkedAt: Int64?
+        /// Whether the ranks of the store are counters, between which no other version fits.
+        var hasCounters = false
     }
 
-    /// Fencing tokens from here on are microseconds since 1970; this is the year 2005.
+    /// Numbers from here on are microseconds since 1970; this is the year 2005.
     private static let earliestTime: UInt64 = 1 << 50
-    /// The last time that any cache of this process has used as a version.
-    private static let lastTime = Mutex<UInt64>(0)
+    /// For how long a reading of the store's clock is used before the next one.
+    private static let readingInterval: Duration = .seconds(30)
+    /// The last time of this host that any cache of this process has used as a version.
+    private static let lastHostTime = Mutex<UInt64>(0)
 
     /// Whether the program has chosen the first version, from which versions count up.
     private let isCounting: Bool
+    private let locks: GuardedLocks?
+    private let clock: CacheClock
     private let state: Mutex<State>
 
-    init(first: UInt64) {
+    init(first: UInt64, in service: CacheService) {
         self.isCounting = first > 1
+        self.locks = service.locks
+        self.clock = service.clock
         self.state = Mutex(State(last: first - 1))
     }
 
-    /// Whether a version without a lock can lie between the earlier and the later fencing tokens of all processes.
-    ///
-    /// That needs tokens that are times. No number is known to lie between the tokens of a store that counts them.
-    ///
-    /// - Parameter isKnownToUseTimes: What is known of the lock store before its first token.
-    /// - Returns: Whether it can.
-    func canReplaceToken(isKnownToUseTimes: Bool) -> Bool {
-        self.state.withLock { $0.token }.map { $0.value >= Self.earliestTime }
-            ?? (isKnownToUseTimes && !self.isCounting)
+    /// Whether a version without a lock lies between the earlier and the later ranks of all processes.
+    var fitsBetweenRanks: Bool {
+        guard let locks = self.locks, locks.hasLastingTokens else { return true }
+        let isOfThisHost = locks.locks.capabilities.scope != .network && !self.isCounting
+        return self.state.withLock { !$0.hasCounters && ($0.reading != nil || isOfThisHost) }
     }
 
     /// Makes all further versions higher than one.
     func raise(above version: UInt64) { self.state.withLock { $0.last = max($0.last, version) } }
 
-    /// Returns the version of a change.
-    ///
-    /// - Parameters:
-    ///   - token: The fencing token of the lock; `nil` without one.
-    ///   - now: The current time.
-    /// - Returns: The version.
-    func next(token: FencingToken? = nil, now: Int64) -> UInt64 {
+    /// Reads the clock of the store, unless that was tried lately; the last reading stays if the store fails.
+    func readClock() async {
+        guard !self.isCounting, let locks = self.locks, locks.hasClock else { return }
+        let now = self.clock.now
+        guard self.state.withLock({ now >= $0.checkedAt?.after(Self.readingInterval) ?? .min }) else { return }
+        if let time = try? await locks.time() { return self.note(rank: time) }
+        if !Task.isCancelled { self.state.withLock { $0.checkedAt = now } }
+    }
+
+    /// Notes the rank of a lease that has just arrived.
+    func note(rank: UInt64) {
+        let now = self.clock.now
         self.state.withLock { state in
-            if let token = token?.rawValue {
-                state.last = max(state.token == nil ? 0 : state.last, token)
-                state.token = (token, now)
-                return token
-            }
-            let least: UInt64 =
-                switch state.token {
-                // The time of the lock store, whose next token must be higher whatever the clock of this machine says.
-                case let token? where token.value >= Self.earliestTime:
-                    token.value + UInt64(max(0, now - token.at) / 1000)
-                case nil where !self.isCounting: Self.nextTime()
-                default: 0
-                }
-            state.last = max(state.last + 1, least)
+            state.hasCounters = rank < Self.earliestTime
+            state.reading = state.hasCounters ? nil : (rank, now)
+            state.checkedAt = now
+        }
+    }
+
+    /// Returns the version of the only change under a lease, which is its rank.
+    func version(ofRank rank: UInt64) -> UInt64 {
+        self.raise(above: rank)
+        return rank
+    }
+
+    /// Returns a version above all earlier ones of this cache in this process.
+    ///
+    /// - Parameter rank: The rank of the lease under which the change is made; `nil` without one.
+    /// - Returns: The version.
+    func next(from rank: UInt64? = nil) -> UInt64 {
+        let now = self.clock.now
+        return self.state.withLock { state in
+            let estimate = state.reading.map { $0.time + UInt64(max(0, now - $0.at) / 1000) }
+            let timedRank = state.hasCounters ? nil : rank
+            state.last = max(state.last + 1, timedRank ?? estimate ?? (self.isCounting ? 0 : Self.nextHostTime()))
             return state.last
         }
     }
@@ -71,9 +92,9 @@ final class ChangeVersions: Sendable {
     /// The microseconds since 1970, above all earlier results.
     ///
     /// The clock of a test is not used, because it may stand still while a service is restarted.
-    private static func nextTime() -> UInt64 {
+    private static func nextHostTime() -> UInt64 {
         let time = UInt64(max(0, CacheClock(ContinuousClock()).unixTime.nanoseconds) / 1000)
-        return self.lastTime.withLock { last in
+        return self.lastHostTime.withLock { last in
             last = max(last + 1, time)
             return last
         }

@@ -39,7 +39,6 @@ struct LocalWriteThrough<Key: Hashable & Sendable, Value: Sendable> {
         let weight = self.cache.weight(of: key, content: content)
         let rule = LifetimeRule(self.options)
         let now = self.cache.now
-        self.cache.passUpwards(self.options.tags)
         self.cache.access(key) { entry, table in
             let isCurrent =
                 !self.load.isSuperseded

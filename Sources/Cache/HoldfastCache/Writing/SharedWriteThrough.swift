@@ -18,9 +18,13 @@ final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Senda
     }
 
     private struct State {
-        var lock = Lock.unused
-        /// Whether the tier has got the hold-off, in the entry or with a removal.
-        var hasBegun = false
+        /// `nil` until the lock is requested.
+        var lock: Lock?
+        var lease: Lease?
+        /// The rank of the lease among those of all processes.
+        var rank: UInt64?
+        /// The change that begins with the hold-off.
+        var change: TierChange?
         /// The key as it was first read, with the hold-off of earlier writers and the version of the last own hold-off.
         ///
         /// It is `nil` if the hold-off has not begun as a change of what was read.
@@ -37,17 +41,17 @@ final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Senda
     private let key: Key
     private let boxedKey: BoxedKey
     private let options: CacheOptions
-    private let change: TierChange
+    private let needsLock: Bool
     private let watch: KeyWatch
     private let state = Mutex(State())
 
     /// Begins to watch a key; call ``end()`` afterwards.
-    init(_ key: Key, in cache: SharedEntries<Key, Value>, options: CacheOptions) {
+    init(_ key: Key, in cache: SharedEntries<Key, Value>, options: CacheOptions, needsLock: Bool) {
         self.cache = cache
         self.key = key
         self.boxedKey = cache.memory.box(key)
         self.options = options
-        self.change = cache.beginChange()
+        self.needsLock = needsLock
         self.watch = cache.tierClient.watches.begin(self.boxedKey.name)
     }
 
@@ -55,48 +59,58 @@ final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Senda
     /// The name of the key in the tier.
     private var name: String { self.boxedKey.name }
 
-    /// Takes the steps before the writer is called.
+    /// Takes the steps before the writer is called: the lock, unless it is held already, and the hold-off.
     ///
-    /// - Returns: The lock of the key; `nil` without one.
     /// - Throws: ``CacheError`` with code ``CacheError/Code/lockUnavailable``, or `CancellationError`.
-    func prepare() async throws -> Lease? {
+    func prepare() async throws {
         let tierClient = self.tierClient
-        var lease = try await self.cache.memory.service.beginningWrites.run {
+        let limiter = self.cache.memory.service.beginningWrites
+        try await limiter.run {
+            let change = self.cache.beginChange()
             // The read takes no time beside the lock, and the hold-off is written on the condition that it is still true.
             async let lookup = tierClient.lookUp(self.name)
-            let lease = try await self.lock { try await $0.tryAcquire($1, options: $2) }
-            if !self.isLockBusy { try await self.beginHoldOff(after: lookup, under: lease) }
-            return lease
+            try await self.tryLock()
+            if !self.isLockBusy { try await self.beginHoldOff(after: lookup, by: change) }
         }
         if self.isLockBusy {
             // The wait for another writer takes no slot from other keys.
-            lease = try await self.lock { try await $0.wait(for: $1, options: $2) }
-            try await self.beginHoldOff(after: tierClient.lookUp(self.name), under: lease)
+            try await self.lock()
+            try await limiter.run {
+                let change = self.cache.beginChange()
+                try await self.beginHoldOff(after: tierClient.lookUp(self.name), by: change)
+            }
         }
-        guard self.state.withLock({ $0.hasBegun }) else { return lease }
         // A message that is only queued would die with this process, and the others would keep the old value.
-        await tierClient.bus?.awaitRemovals(of: tierClient.namespace, for: tierClient.tier.timeout)
-        return lease
+        guard await tierClient.bus?.awaitRemovals(of: tierClient.namespace, for: tierClient.tier.timeout) == false
+        else {
+            return
+        }
+        try self.refuse(because: CacheError(.tierUnavailable, "the bus has not taken a message in time"))
     }
 
-    private func beginHoldOff(after lookup: TierClient.Lookup, under lease: Lease?) async throws {
+    private func beginHoldOff(after lookup: TierClient.Lookup, by change: TierChange) async throws {
         do {
-            let written = try await self.writeHoldOff(after: lookup, by: self.change)
+            let written = try await self.writeHoldOff(after: lookup, by: change)
             self.state.withLock { state in
                 state.heldOff = written?.keyState
-                state.hasBegun = true
+                state.change = change
             }
-        } catch  where Task.isCancelled || self.options.lockOutage != .proceedLocally {
-            await lease?.release()
-            try Task.checkCancellation()
-            throw CacheError(
-                .lockUnavailable,
-                "the tier of \(self.cache.memory.name) cannot be told of a write, so the source was not changed",
-                underlying: error
-            )
-        } catch {
+        } catch let error as CacheError where error.code == .tierRefused && self.options.lockOutage == .proceedLocally {
+            // A full tier has no room for a hold-off, but none for an old value either once that is removed.
+            do { try await self.cache.beginChange().remove([self.boxedKey]) } catch { try self.refuse(because: error) }
             self.cache.memory.noteTierFailure(error)
+        } catch {
+            try self.refuse(because: error)
         }
+    }
+
+    private func refuse(because error: any Error) throws -> Never {
+        try Task.checkCancellation()
+        throw CacheError(
+            .lockUnavailable,
+            "the tier of \(self.cache.memory.name) cannot be told of a write, so the source was not changed",
+            underlying: error
+        )
     }
 
     /// Begins the hold-off anew, for a writer that is slow.
@@ -128,12 +142,12 @@ final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Senda
         }
     }
 
-    /// Stores the state that the source has got; `nil` for a removal.
+    /// Stores the state that the source has got.
     ///
     /// If the entry was replaced meanwhile or another write may be under way, only the source knows which value is newer.
-    func store(_ value: Value?) async throws {
+    func store(_ written: SourceChange<Value>) async throws {
         let state = self.state.withLock { $0 }
-        guard var seen = state.heldOff else { return try await self.cache.remove(self.key) }
+        guard var seen = state.heldOff, let change = state.change else { return try await self.cache.remove(self.key) }
         let isOnlyWrite = seen.holdOffEnd == nil
         // A write with the lock can still follow with a lower version, and has to learn of this one.
         if state.lock == .missing { seen.holdOffEnd = self.endOfWholeHoldOff }
@@ -142,9 +156,9 @@ final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Senda
             let version = try await self.cache.replace(
                 .nothing(seen),
                 of: self.key,
-                with: isOnlyWrite ? value : nil,
-                options: self.options,
-                by: self.change
+                with: isOnlyWrite ? written.value : nil,
+                options: written.options,
+                by: change
             )
             if version != nil { return }
         }
@@ -235,40 +249,75 @@ final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Senda
 
     // MARK: - The lock
 
+    /// The number from which the version of the change is made; `nil` without a lock that outlasts the process.
+    var rank: UInt64? { self.state.withLock { $0.rank } }
+
+    var hasLostLock: Bool { self.state.withLock { $0.lease }.map { (try? $0.checkValid()) == nil } ?? false }
+
     private var isLockBusy: Bool { self.state.withLock { $0.lock == .busy } }
 
-    /// Acquires the lock under which all processes write the key.
+    /// Waits for the lock under which all processes write the key; call ``unlock()`` afterwards.
     ///
     /// Loads have another lock, because they may take long.
-    private func lock(by acquire: (GuardedLocks, Resource, LockOptions) async throws -> Lease?) async throws -> Lease? {
+    ///
+    /// - Throws: ``CacheError`` with code ``CacheError/Code/lockUnavailable``, or `CancellationError`.
+    func lock() async throws {
+        try await self.tryLock()
+        if self.isLockBusy { try await self.lock { try await $0.wait(for: $1, options: $2) } }
+    }
+
+    func unlock() async { await self.state.withLock { $0.lease.take() }?.release() }
+
+    private func tryLock() async throws {
+        guard self.state.withLock({ $0.lock == nil }) else { return }
+        try await self.lock { try await $0.tryAcquire($1, options: $2) }
+    }
+
+    private func lock(by acquire: (GuardedLocks, Resource, LockOptions) async throws -> Lease?) async throws {
         let memory = self.cache.memory
-        guard let locks = memory.service.locks else { return nil }
-        // One call cannot do without the lock, because its version has to fit among the tokens of the others.
-        guard self.options.coordination == .distributed || memory.options.coordination == .distributed else {
-            return nil
+        guard let locks = memory.writeLocks(for: self.options, isRequired: self.needsLock) else {
+            return self.state.withLock { $0.lock = .unused }
         }
         do {
             let resource = Resource(writeOf: self.name, in: memory.name)
-            let lease = try await acquire(locks, resource, self.tierClient.lockOptions(label: "cache write"))
-            self.state.withLock { $0.lock = lease == nil ? .busy : .held }
-            return lease
-        } catch let error as CancellationError {
-            throw error
-        } catch {
-            let canReplaceToken =
-                !locks.hasLastingTokens
-                || memory.source?.versions.canReplaceToken(isKnownToUseTimes: locks.hasTimesAsTokens) == true
-            guard self.options.lockOutage == .proceedLocally, canReplaceToken else {
-                throw CacheError(
-                    .lockUnavailable,
-                    "the lock for a write of \(memory.name) is unavailable, so the source was not changed",
-                    underlying: error
+            guard
+                let lease = try await acquire(
+                    locks,
+                    resource,
+                    self.tierClient.lockOptions(label: TierClient.writeLabel)
                 )
+            else { return self.state.withLock { $0.lock = .busy } }
+            self.state.withLock { $0.lease = lease }
+            let rank = try await locks.rank(of: lease)
+            if let rank { memory.source?.versions.note(rank: rank) }
+            self.state.withLock { state in
+                state.lock = .held
+                state.rank = rank
             }
+        } catch {
+            // A store that is full still tells the time.
+            await memory.source?.versions.readClock()
+            try Task.checkCancellation()
+            let mayGoOn = !self.needsLock && self.state.withLock { $0.lease == nil }
+            guard mayGoOn, self.options.lockOutage == .proceedLocally, memory.source?.versions.fitsBetweenRanks == true
+            else { throw CacheError.noLock(forWriteIn: memory.name, because: error) }
             self.state.withLock { $0.lock = .missing }
-            memory.counts.withLock { $0.unlockedFills &+= 1 }
-            memory.service.observe(.unlockedFill(cache: memory.name, error: error))
-            return nil
+            memory.countWriteWithoutLock(error)
         }
+    }
+}
+
+extension Cache {
+    /// The service with the locks under which keys are written; `nil` if a write takes none.
+    ///
+    /// One call cannot do without the lock, because its version has to fit among those of the others.
+    func writeLocks(for options: CacheOptions, isRequired: Bool) -> GuardedLocks? {
+        let isCoordinated = options.coordination == .distributed || self.options.coordination == .distributed
+        return self.isShared && (isCoordinated || isRequired) ? self.service.locks : nil
+    }
+
+    func countWriteWithoutLock(_ error: any Error) {
+        self.counts.withLock { $0.unlockedFills &+= 1 }
+        self.service.observe(.unlockedFill(cache: self.name, error: error))
     }
 }

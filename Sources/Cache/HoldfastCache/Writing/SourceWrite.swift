@@ -4,155 +4,188 @@ import Holdfast
 import HoldfastCore
 import Synchronization
 
-/// Changes one key in the source and in the cache.
-///
-/// Write-behind: the change goes to the queue, and then to the cache. Write-through: the change goes to the source under the
-/// lock of the key, and then to the cache. An error that leaves the source unknown ends the freshness of the entry, and
-/// the cache forgets a key whose change it cannot take. A ``HoldOff`` covers a slow writer, a late commit and the death of
-/// the process; a local cache ends the freshness after each `loadLease` instead.
-struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
-    let cache: Cache<Key, Value>
-    let key: Key
-    let action: CacheAction<Value>
-    /// Removes the key from the cache.
-    let forget: @Sendable () async throws -> Void
-    /// Begins the hold-off of a shared cache anew.
-    var renewHoldOff: @Sendable () async throws -> Void = {}
-    /// Ends the freshness of the entry of a shared cache.
-    var expire: @Sendable () async throws -> Void = {}
+/// The new state of a key in the source, and how the cache stores it.
+struct SourceChange<Value: Sendable>: Sendable {
+    /// `nil` for a removal.
+    let value: Value?
+    let options: CacheOptions
 
-    /// Changes the key, after earlier changes of the same key.
-    ///
-    /// - Parameters:
-    ///   - apply: Changes the key in the cache.
-    ///   - prepare: Prepares the entry for a write-through, and returns the lock under which all processes write the
-    ///     key; `nil` without one.
-    /// - Throws: As ``Cache/writeToSource(_:for:options:)``, and the errors of `prepare`.
-    func run(apply: () async throws -> Void, prepare: () async throws -> Lease? = { nil }) async throws {
-        guard let source = self.cache.source else {
-            throw CacheError(.invalidArgument, "the cache \(self.cache.name) has no writer; set `writing` to use one")
+    var action: CacheAction<Value> { self.value.map(CacheAction.set) ?? .remove }
+}
+
+/// Changes one key in the source and in the cache, after earlier changes of the same key.
+///
+/// With a journal, the change goes to the queue and then to the cache. Otherwise the caller waits for the source; see
+/// `SourceWrite+Waiting.swift`. In a shared cache, both happen under the lock with which all processes write the key.
+struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
+    /// Makes the change once the key is locked.
+    typealias Decision = () async throws -> SourceChange<Value>
+
+    let cache: Cache<Key, Value>
+    let source: SourceAccess<Key, Value>
+    let key: Key
+    let options: CacheOptions
+    /// The entries in the tier; `nil` in a local cache.
+    let shared: SharedEntries<Key, Value>?
+    /// When the call began.
+    let start: Int64
+    /// Whether the new value depends on the old one, so that the change cannot do without the lock.
+    private(set) var isUpdate = false
+
+    /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument``.
+    init(of key: Key, in cache: Cache<Key, Value>, options: CacheOptions?) throws(CacheError) {
+        guard let source = cache.source else {
+            throw CacheError(.invalidArgument, "the cache \(cache.name) has no writer; set `writing` to use one")
         }
-        guard self.key == self.key else {
+        guard key == key else {
             throw CacheError(
                 .invalidArgument,
                 "this key is not equal to itself (it may contain a NaN), so its changes cannot be ordered"
             )
         }
-        try await self.cache.calls.counting(.write) {
-            try await source.locks.withLock(for: [self.key]) {
-                guard let behind = source.behind else {
-                    return try await self.writeThrough(to: source, under: prepare(), apply: apply)
-                }
-                // The queue first: a reader finds the change there if the cache evicts it.
-                try await behind.enqueue(self.action, for: self.key)
-                // The change is accepted, so no error reaches the caller from here on.
-                let isApplied = (try? await apply()) != nil
-                if !isApplied || behind.hasOutlived(self.action, for: self.key) { await self.forgetKey() }
+        self.cache = cache
+        self.source = source
+        self.key = key
+        self.options = try cache.optionsOfWrite(of: key, given: options)
+        self.shared = SharedEntries(of: cache)
+        self.start = cache.now
+        if let shared = self.shared { try CacheLimits.check([shared.name(of: key)], in: cache.name) }
+    }
+
+    /// Sets the value of the key; `nil` removes it.
+    ///
+    /// - Throws: As ``AsyncCache/writeToSource(_:for:options:)``.
+    func set(_ value: Value?) async throws {
+        let change = try self.checkedChange(to: value)
+        guard let merged = self.source.merged else { return try await self.inTurn { try await self.write { change } } }
+        let offer = merged.join(change, of: self.key)
+        defer { merged.leave(offer, of: self.key) }
+        try await self.inTurn {
+            let hasWritten = try await merged.write(offer, of: self.key) { change in try await self.write { change } }
+            if !hasWritten { self.source.behind?.countMergedChange() }
+        }
+    }
+
+    /// Replaces the value of the key by one that is computed from it.
+    ///
+    /// - Throws: As ``AsyncCache/update(_:options:_:)``.
+    func update(loadingWith loader: KeyLoader<Key, Value>, _ makeValue: (Value?) throws -> Value?) async throws
+        -> Value?
+    {
+        guard self.shared == nil || self.cache.service.locks != nil else {
+            throw CacheError(.invalidArgument, "an update of the source of \(self.cache.name) needs a lock service")
+        }
+        var write = self
+        write.isUpdate = true
+        var new: Value?
+        try await self.inTurn {
+            try await write.write {
+                new = try makeValue(await self.oldValue(by: loader))
+                return try self.checkedChange(to: new)
             }
         }
+        return new
     }
 
-    private func writeThrough(to source: SourceAccess<Key, Value>, under lease: Lease?, apply: () async throws -> Void)
-        async throws
-    {
-        do {
-            try await self.callWriter(of: source, under: lease)
-        } catch {
-            self.cache.counts.withLock { $0.writeFailures &+= 1 }
-            // The source may have the change in spite of the error, or get it later.
-            await self.endFreshness(forLateCommitTo: source)
-            await lease?.release()
-            throw (error as? PartialWriteFailure<Key>)?.failures[self.key] ?? error
-        }
-        // The source has the change, so no error reaches the caller from here on.
-        self.cache.counts.withLock { $0.writes &+= 1 }
-        // When the lock is lost, before or during the change of the cache, its new holder may have written a newer value.
-        let isLost = { lease.map { (try? $0.checkValid()) == nil } ?? false }
-        let isApplied = isLost() ? false : (try? await apply()) != nil
-        if !isApplied || isLost() { await self.forgetKey() }
-        await lease?.release()
+    private func inTurn(_ work: () async throws -> Void) async throws {
+        try await self.cache.calls.counting(.write) { try await self.source.turns.withLock(for: [self.key], work) }
     }
 
-    /// Calls the writer, and keeps the values of the key short-lived while that takes long, because the commit may come at any time.
-    private func callWriter(of source: SourceAccess<Key, Value>, under lease: Lease?) async throws {
-        let holdOff = self.cache.tierClient?.holdOff
-        let renewals = RepeatedJob(every: holdOff?.renewalInterval ?? source.loadLease, in: self.cache.service) {
-            guard holdOff != nil else { return self.cache.endFreshness(of: self.key) }
-            do { try await self.renewHoldOff() } catch { self.cache.noteTierFailure(error) }
-        }
-        defer { renewals.stop() }
-        let token = self.cache.service.locks?.hasLastingTokens == true ? lease?.fencingToken : nil
-        let version = source.versions.next(token: token, now: self.cache.now)
-        try await source.writer.write([CacheChange(key: self.key, action: self.action, version: version)])
+    private func write(_ decide: Decision) async throws {
+        guard let queue = self.source.journalled else { return try await self.writeAndWait(decide) }
+        let rank = try await queue.holdKey(self.key, options: self.options, isRequired: self.isUpdate)
+        defer { queue.leaveKey(self.key) }
+        let change = try await decide()
+        if self.isUpdate { try queue.checkHold(of: self.key) }
+        if rank == nil { await self.source.versions.readClock() }
+        // The queue first: a reader finds the change there if the cache evicts it.
+        try await queue.enqueue(change.action, for: self.key, rank: rank)
+        // The change is accepted, so no error reaches the caller from here on.
+        let isStored = (try? await self.storeQueued(change, of: queue)) != nil
+        if !isStored || queue.hasOutlived(change.action, for: self.key) { await self.forgetKey() }
     }
 
-    private func endFreshness(forLateCommitTo source: SourceAccess<Key, Value>) async {
-        guard self.cache.tierClient == nil else { return await self.changeEntry(by: self.expire) }
-        self.cache.endFreshness(of: self.key)
-        for count in 1...HoldOff.leasesOfLateCommit {
-            let time = self.cache.now.after(source.loadLease * count)
-            _ = self.cache.service.timers.schedule(at: time) { [weak cache, key] in cache?.endFreshness(of: key) }
+    /// Throws if the cache refuses a value, which must then not reach the source either.
+    private func checkedChange(to value: Value?) throws -> SourceChange<Value> {
+        if let value, let shared = self.shared {
+            _ = try shared.entry(
+                .value(value),
+                for: self.key,
+                options: self.options,
+                after: .empty,
+                by: shared.beginChange()
+            )
+        } else if let value {
+            try self.cache.validation?(value)
+        }
+        if value != nil { self.cache.passUpwards(self.options.tags) }
+        return SourceChange(value: value, options: self.options)
+    }
+
+    /// Reads the value that the last writer has left; with a journal, the source may not have that yet.
+    private func oldValue(by loader: KeyLoader<Key, Value>) async throws -> Value? {
+        let level: CacheOptions.Consistency = self.source.journalled == nil ? .source : .confirmed
+        var read = self.cache.read(
+            self.key,
+            hash: Cache<Key, Value>.hash(self.key),
+            options: self.cache.options.with { $0.consistency = level }
+        ) {
+            try await loader.value(of: self.key, context: $0)
+        }
+        read.isUnderLock = true
+        let content = try await read.content()
+        return content.hasValue ? try content.get(as: Value.self) : nil
+    }
+
+    /// Stores a change that waits in the queue.
+    private func storeQueued(_ change: SourceChange<Value>, of queue: WriteBehind<Key, Value>) async throws {
+        guard let shared = self.shared else {
+            guard let value = change.value else { return self.cache.remove(self.key) }
+            return try self.cache.set(value, for: self.key, options: change.options)
+        }
+        var options = change.options
+        if change.value == nil {
+            // Until the source has the removal, the tier has a negative entry with the TTL of a value.
+            options.negativeTimeToLive = nil
+            options.tags = self.cache.keyTags(self.key)
+        }
+        let content = change.value.map(Content.value) ?? .notFound
+        try await queue.storeEntry(of: self.key) {
+            try await shared.store(content, for: self.key, options: options, purpose: .queuedChange)
         }
     }
 
-    private func forgetKey() async { await self.changeEntry(by: self.forget) }
+    /// Removes the key from the cache of all processes.
+    func forgetKey() async {
+        guard let shared = self.shared else { return self.cache.remove(self.key) }
+        await self.endInTier { try await shared.remove(self.key) }
+    }
 
-    /// Changes the entry and reports an error; for a cancelled caller, in a task of the service, for one timeout at most.
-    private func changeEntry(by change: @escaping @Sendable () async throws -> Void) async {
-        @Sendable func changeOrReport() async {
-            do { try await change() } catch { self.cache.invalidationFailed(error) }
+    /// Takes a last step in the tier and reports its error.
+    ///
+    /// For a cancelled caller, it runs in a task of the service, and is waited for one timeout at most.
+    func endInTier(_ step: @escaping @Sendable () async throws -> Void) async {
+        let service = self.cache.service
+        @Sendable func stepOrReport() async {
+            do { try await service.endingWrites.run(step) } catch { self.cache.invalidationFailed(error) }
         }
-        guard Task.isCancelled, let tierClient = self.cache.tierClient else { return await changeOrReport() }
+        if !Task.isCancelled {
+            do {
+                return try await service.endingWrites.run(step)
+            } catch {
+                guard Task.isCancelled else { return self.cache.invalidationFailed(error) }
+            }
+        }
         self.cache.remove(self.key)
         let ended = Wakeup()
-        let isAdded = self.cache.service.tasks.add {
-            await changeOrReport()
+        let isAdded = service.tasks.add {
+            await stepOrReport()
             ended.wake(.finished)
         }
-        guard isAdded else { return await changeOrReport() }
-        guard self.cache.service.isRunning else { return }
-        let timers = self.cache.service.timers
-        let timer = timers.schedule(at: self.cache.now.after(tierClient.tier.timeout)) { ended.wake(.timer) }
+        guard isAdded else { return await stepOrReport() }
+        guard service.isRunning, let timeout = self.shared?.tierClient.tier.timeout else { return }
+        let timer = service.timers.schedule(at: self.cache.now.after(timeout)) { ended.wake(.timer) }
         _ = await ended.waitUncancelled()
-        timers.cancel(timer)
+        service.timers.cancel(timer)
     }
-}
-
-/// The writer of a cache, and the order of its changes.
-final class SourceAccess<Key: Hashable & Sendable, Value: Sendable>: Sendable {
-    let writer: any CacheWriter<Key, Value>
-    /// Allows one change of a key at a time, so that source and cache get the same last value.
-    let locks = KeyedLock<Key>()
-    /// The queue of write-behind; `nil` for write-through.
-    let behind: WriteBehind<Key, Value>?
-    let versions: ChangeVersions
-    /// How long an old value may outlive the commit of a write-through.
-    let loadLease: Duration
-
-    init?(_ configuration: CacheConfiguration<Key, Value>, name: String, service: CacheService) {
-        guard let writing = configuration.writing else { return nil }
-        self.loadLease = configuration.loadLease
-        self.writer = writing.writer
-        self.versions = ChangeVersions(first: writing.firstVersion)
-        switch writing.mode {
-        case .through: self.behind = nil
-        case .behind(let options, var access):
-            access?.cache = name
-            access?.packing = ValuePacking(configuration)
-            self.behind = WriteBehind(
-                name,
-                writing: writing,
-                options: options,
-                journal: access.map { ChangeJournal($0, service: service) },
-                service: service
-            )
-        }
-    }
-}
-
-// The write-behind queue when the service stops.
-extension Cache {
-    func beginDrain() { self.source?.behind?.beginDrain() }
-
-    func drained(by time: Int64) async { await self.source?.behind?.drained(by: time) }
 }

@@ -10,34 +10,23 @@ extension Cache {
     ///
     /// Changes of one key take effect in the order of the calls. Loads of the key in progress are not stored.
     ///
-    /// Write-through writes to the source first. After this returns, the source has the value, and the cache has no older
-    /// one. A commit may arrive up to twice ``CacheConfiguration/loadLease`` after an error of the writer. Write-behind
-    /// writes to the journal, if there is one, and to the cache. The source follows soon after; until then reads return
-    /// the new value, also after its eviction from memory. A write-behind call waits until the service runs, and for
-    /// room in the queue if the options say so.
+    /// Without a journal, the call returns when the source has the value, and the cache has no older one. A commit may
+    /// arrive up to twice ``CacheConfiguration/loadLease`` after an error of the writer. With a journal, the call writes
+    /// to that and to the cache. The source follows soon after; until then reads return the new value, also after its
+    /// eviction from memory. A write-behind call waits until the service runs, and for room in the queue if the options
+    /// say so.
     ///
     /// - Parameters:
     ///   - value: The value.
     ///   - key: The key.
     ///   - options: Options of the entry in the cache; `nil` for the cache's options.
-    /// - Throws: Write-through: the error of the writer. It is unknown then whether the source has the value, and the
-    ///   next read loads the key. Write-behind: ``CacheError`` with code ``CacheError/Code/writerFull``,
-    ///   ``CacheError/Code/storage`` or ``CacheError/Code/notRunning``, and nothing has changed. Both:
-    ///   ``CacheError/Code/invalidArgument``, the error of the validation, the codec or the encryption, or
-    ///   `CancellationError` during a wait, and nothing has changed.
+    /// - Throws: Without a journal: the error of the writer, or `CancellationError`. It is unknown then whether the
+    ///   source has the value, and the next read loads the key. Write-behind: ``CacheError`` with code
+    ///   ``CacheError/Code/writerFull``, ``CacheError/Code/storage`` or ``CacheError/Code/notRunning``. All:
+    ///   ``CacheError/Code/invalidArgument``, or the error of the validation, the codec or the encryption. With a
+    ///   journal, a call that throws has changed nothing.
     public func writeToSource(_ value: Value, for key: Key, options: CacheOptions? = nil) async throws {
-        let options = try self.options(for: key, given: options)
-        try self.validation?(value)
-        let write = SourceWrite(cache: self, key: key, action: .set(value)) { self.remove(key) }
-        var through: LocalWriteThrough<Key, Value>?
-        defer { through?.end() }
-        try await write.run {
-            guard let through else { return try self.set(value, for: key, options: options) }
-            through.store(value)
-        } prepare: {
-            through = LocalWriteThrough(key, in: self, options: options)
-            return nil
-        }
+        try await SourceWrite(of: key, in: self, options: options).set(value)
     }
 
     /// Removes a key from the source and from the cache, as configured by ``CacheConfiguration/writing``.
@@ -45,8 +34,7 @@ extension Cache {
     /// - Parameter key: The key.
     /// - Throws: As ``writeToSource(_:for:options:)``.
     public func removeFromSource(_ key: Key) async throws {
-        let write = SourceWrite(cache: self, key: key, action: .remove) { self.remove(key) }
-        try await write.run { self.remove(key) }
+        try await SourceWrite(of: key, in: self, options: nil).set(nil)
     }
 
     /// The former name of ``writeToSource(_:for:options:)``.
@@ -61,7 +49,7 @@ extension Cache {
 
     /// Returns the dead letters, by version.
     ///
-    /// Write-through has none.
+    /// Only write-behind with a journal has any.
     ///
     /// A later change of a key replaces its dead letter. A journal keeps dead letters over restarts.
     ///
@@ -112,7 +100,7 @@ extension Cache {
 
     /// The queued change of a key as the content of an entry.
     func queuedWrite(of key: BoxedKey) -> BoxedContent? {
-        switch self.source?.behind?.pending(key.unboxed()) {
+        switch self.source?.journalled?.pending(key.unboxed()) {
         case .set(let value)?: self.box(value: value)
         case .remove?: .notFound
         case nil: nil
@@ -127,27 +115,23 @@ extension AsyncCache {
     ///
     /// ``Cache/writeToSource(_:for:options:)`` describes the modes. In addition:
     ///
-    /// - Write-through with locks: one process at a time writes a key, and the version of the change is the fencing
-    ///   token.
-    /// - Write-through: before the writer runs, the entry is made to end within ``CacheConfiguration/loadLease``. So no
-    ///   process keeps the old value if this one dies, or cannot reach the tier after the commit. The observer then gets
-    ///   `invalidationFailed`, and the call succeeds.
-    /// - Write-behind: if the tier drops the entry or is down, other processes can get the old value until the source
-    ///   has the change. Only one process should write a key.
+    /// - One process at a time writes a key, under the lock `cache-write/NAME/KEY`.
+    /// - Without a journal, the entry is made to end within ``CacheConfiguration/loadLease`` before the writer runs. So
+    ///   no process keeps the old value if this one dies, or cannot reach the tier after the commit. The observer then
+    ///   gets `invalidationFailed`, and the call succeeds.
+    /// - With a journal, the process keeps the lock until the source has the change, and hurries when another one waits
+    ///   for it. While the lock store is down, the call does without the lock.
     ///
     /// - Parameters:
     ///   - value: The value.
     ///   - key: The key.
     ///   - options: Options of the entry in the cache; `nil` for the cache's options.
-    /// - Throws: As ``Cache/writeToSource(_:for:options:)``. Write-through also: ``CacheError`` with code
-    ///   ``CacheError/Code/lockUnavailable`` when the lock service or the tier is down and the write may not continue
-    ///   without it (``CacheOptions/lockOutage``), and nothing has changed. Write-behind has changed nothing whenever it
-    ///   throws.
+    /// - Throws: As ``Cache/writeToSource(_:for:options:)``. Also, without any change, ``CacheError`` with code
+    ///   ``CacheError/Code/lockUnavailable`` when a write without a journal cannot reach the tier, or with code
+    ///   ``CacheError/Code/conflict`` when another process has a change of the key in its journal, and cannot write it
+    ///   within ``CacheOptions/hardTimeout``.
     public func writeToSource(_ value: Value, for key: Key, options: CacheOptions? = nil) async throws {
-        guard let shared = self.shared else {
-            return try await self.memory.writeToSource(value, for: key, options: options)
-        }
-        try await shared.writeToSource(value, for: key, options: options)
+        try await self.memory.writeToSource(value, for: key, options: options)
     }
 
     /// Removes a key from the source, the tier and memory, as configured by ``CacheConfiguration/writing``, and
@@ -156,8 +140,7 @@ extension AsyncCache {
     /// - Parameter key: The key.
     /// - Throws: As ``writeToSource(_:for:options:)``.
     public func removeFromSource(_ key: Key) async throws {
-        guard let shared = self.shared else { return try await self.memory.removeFromSource(key) }
-        try await shared.removeFromSource(key)
+        try await self.memory.removeFromSource(key)
     }
 
     /// The former name of ``writeToSource(_:for:options:)``.

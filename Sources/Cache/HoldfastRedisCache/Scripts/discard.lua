@@ -1,5 +1,6 @@
 -- SPDX-License-Identifier: Apache-2.0
--- Deletes an entry that was loaded under a lower generation, as an eviction would.
+-- Deletes an entry that was loaded under a lower generation, as an eviction would. One with a hold-off stays, because
+-- the next entry of the key takes that from it.
 --
 -- KEYS: the entry. ARGV: the generation. Returns the number of deleted keys.
 
@@ -13,4 +14,8 @@ local high, low = struct.unpack('>I4I4', generation)
 local own, limit = high * 2 ^ 32 + low, tonumber(ARGV[1])
 -- As in InvalidEntries: a FallbackTier has doubled it.
 if own > limit * 1.5 then own = own / 2 end
-return own < limit and redis.call('DEL', KEYS[1]) or 0
+if own >= limit then return 0 end
+-- The hold-off is the last tag, and EntryHead.longest bytes include all tags.
+local tags = redis.call('GETRANGE', KEYS[1], 0, LONGEST_HEAD + 16384)
+if string.find(tags, 'holdfast:hold-off/', 1, true) then return 0 end
+return redis.call('DEL', KEYS[1])

@@ -1,42 +1,45 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import DequeModule
 import Synchronization
 
 /// Lets a limited number of tasks work at a time, in the order of their arrival.
 package final class TaskLimiter: Sendable {
-    private let state: Mutex<(free: Int, waiting: Deque<Wakeup>)>
+    private struct State {
+        var free: Int
+        var urgent = WaiterQueue()
+        var others = WaiterQueue()
+    }
+
+    private let state: Mutex<State>
 
     /// Creates a limiter with a number of slots.
-    package init(capacity: Int) { self.state = Mutex((capacity, [])) }
+    package init(capacity: Int) { self.state = Mutex(State(free: capacity)) }
 
-    /// Waits for a slot, and runs work in it.
+    /// Waits for a slot, and runs work in it; urgent work goes before all other that waits.
     ///
     /// - Throws: The error of the work, or `CancellationError`.
-    package func run<Result>(_ work: () async throws -> Result) async throws -> Result {
+    package func run<Result>(isUrgent: Bool = false, _ work: () async throws -> Result) async throws -> Result {
         let admission = Wakeup()
-        let mustWait = self.state.withLock { state in
-            if state.free > 0 { state.free -= 1 } else { state.waiting.append(admission) }
-            return !state.waiting.isEmpty
+        let ticket = self.state.withLock { state -> WaiterQueue.Ticket? in
+            guard state.free > 0 else {
+                return isUrgent ? state.urgent.append(admission) : state.others.append(admission)
+            }
+            state.free -= 1
+            return nil
         }
-        if mustWait, await admission.wait() == .cancelled, self.withdraw(admission) { throw CancellationError() }
+        if let ticket, await admission.wait() == .cancelled {
+            let hasLeft = self.state.withLock { isUrgent ? $0.urgent.remove(ticket) : $0.others.remove(ticket) }
+            if hasLeft { throw CancellationError() }
+        }
         defer { self.passOn() }
         return try await work()
     }
 
-    /// - Returns: Whether the task was still waiting.
-    private func withdraw(_ admission: Wakeup) -> Bool {
-        self.state.withLock { state in
-            guard let index = state.waiting.firstIndex(where: { $0 === admission }) else { return false }
-            state.waiting.remove(at: index)
-            return true
-        }
-    }
-
     private func passOn() {
         let next = self.state.withLock { state in
-            if state.waiting.isEmpty { state.free += 1 }
-            return state.waiting.popFirst()
+            let next = state.urgent.popFirst() ?? state.others.popFirst()
+            if next == nil { state.free += 1 }
+            return next
         }
         next?.wake(.admitted)
     }

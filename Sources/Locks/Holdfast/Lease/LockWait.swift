@@ -32,6 +32,14 @@ package struct HeldLocks: Sendable {
     /// The locks of the current task, or `nil` outside of a scoped lock.
     package static var current: HeldLocks? { OwnerContext.current.map { HeldLocks(context: $0) } }
 
+    /// Whether the current task works under a scoped lock.
+    package static var isAnyHeld: Bool { OwnerContext.holdsLock }
+
+    /// Runs work as if it were outside of all scopes, so that the locks which it takes have owners of their own.
+    package static func outside<Result>(_ work: () async throws -> Result) async rethrows -> Result {
+        try await OwnerContext.$current.withValue(nil, operation: work)
+    }
+
     /// Returns whether work waits for one of the locks.
     package func block(_ wait: LockWait) -> Bool {
         self.context.locks.contains { wait == .resource($0.resource, engine: ObjectIdentifier($0.engine)) }

@@ -1,12 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import Synchronization
 
 /// The task-local owner of work under a scoped lock, and the locks that it holds.
 ///
 /// Child tasks inherit it.
 final class OwnerContext: Sendable {
     @TaskLocal static var current: OwnerContext?
+
+    /// The number of contexts in this process, which is quicker to read than a task-local value.
+    private static let count = Atomic(0)
+
+    /// Whether the current task works under a lock that is still held.
+    static var holdsLock: Bool {
+        Self.count.load(ordering: .relaxed) > 0 && Self.current?.scopes.contains(where: \.core.isHeld) == true
+    }
 
     let owner: OwnerID
     private let core: LeaseCore
@@ -25,7 +34,10 @@ final class OwnerContext: Sendable {
         self.work = work
         self.caller = caller
         self.outer = outer
+        Self.count.add(1, ordering: .relaxed)
     }
+
+    deinit { Self.count.subtract(1, ordering: .relaxed) }
 
     /// Returns the context for work that the current task runs under some leases.
     static func entering(_ leases: [Lease], with work: GuardedWork) -> OwnerContext? {

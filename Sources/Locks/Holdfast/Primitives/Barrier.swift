@@ -38,7 +38,7 @@ public final class Barrier: Sendable {
     /// The number of parties in a round.
     public let parties: Int
     let locks: LockService
-    private let lease: Duration?
+    let lease: Duration?
     /// An exclusive lock that a party holds while it determines its round.
     private let entry: Resource
     /// A shared lock with the markers of ``BarrierPass``: that a party has seen its round complete, or has finished.

@@ -58,7 +58,10 @@ public final class BarrierPass: Sendable {
             finishMarker = try await self.barrier.takeMarker(labelled: self.finishLabel)
             try await self.awaitAllFinished(within: polling)
             await self.passMarker.release()
-            await self.awaitAllCounted(within: polling)
+            if await !self.awaitAllCounted(within: polling) {
+                // A party that is paused must still find the marker, for as long as its own lease can last.
+                try? await finishMarker?.release(after: self.barrier.lease ?? self.barrier.locks.defaultLease)
+            }
             await finishMarker?.release()
         } catch {
             await finishMarker?.release()
@@ -113,16 +116,19 @@ public final class BarrierPass: Sendable {
     /// Waits until the others have counted the finish markers too, which they show by releasing their pass markers.
     ///
     /// The round has succeeded, so nothing that ends this wait is an error of this party.
-    private func awaitAllCounted(within polling: Polling) async {
-        @Sendable func wait(atMost limit: Duration?) async {
-            _ = try? await Polling(for: limit, in: self.engine).wait {
+    ///
+    /// - Returns: Whether they have.
+    private func awaitAllCounted(within polling: Polling) async -> Bool {
+        @Sendable func wait(atMost limit: Duration?) async -> Bool {
+            let isCounted = try? await Polling(for: limit, in: self.engine).wait {
                 try await self.count(self.round, in: self.barrier.passed) == 0 ? true : nil
             }
+            return isCounted ?? false
         }
-        await wait(atMost: polling.remaining.map { max($0, Self.shortestHandOver) })
-        if Task.isCancelled {
-            _ = await self.barrier.locks.runUncancelled { await wait(atMost: Self.shortestHandOver) }
-        }
+        let isCounted = await wait(atMost: polling.remaining.map { max($0, Self.shortestHandOver) })
+        guard !isCounted, Task.isCancelled else { return isCounted }
+        _ = await self.barrier.locks.runUncancelled { _ = await wait(atMost: Self.shortestHandOver) }
+        return true
     }
 
     private func count(_ label: String, in resource: Resource) async throws -> Int {

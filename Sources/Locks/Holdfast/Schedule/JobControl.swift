@@ -82,7 +82,11 @@ package struct JobControl: Sendable {
     /// - Returns: How many were closed.
     /// - Throws: ``Refusal``, or an error of the store.
     package func dismiss(_ time: Int64?) async throws -> Int {
-        try await self.changeRecord(with: self.read().notes) { state, _, _ in
+        try await self.changeRecord(with: self.read().notes) { state, _, now in
+            // A time that is overdue can be dismissed, also while it may still run.
+            if let schedule = state.record.schedule.flatMap(Schedule.parse), state.notes.pause == nil {
+                state.pass(through: Int64(now) - MissedRuns.skip.reach, of: schedule, at: now)
+            }
             let before = state.record
             var ranges = before.openRanges
             if let time { ranges = ranges.compactMap { $0.part(from: time)?.part(before: time + 1) } }

@@ -31,6 +31,8 @@ struct JobPlanner: Sendable {
     var lag = 0.0
     /// The last attempt that this process has ended, which the store may have missed or lost.
     var lastEnded: JobRecord.Run?
+    /// Whether this process has seen the job listed, so that it is no new job after an `unschedule` elsewhere.
+    var hasSeenListed = false
 
     // MARK: - The record
 
@@ -38,6 +40,10 @@ struct JobPlanner: Sendable {
     ///
     /// It removes nothing that has happened.
     func reconcile(_ state: inout JobState, at time: JobClock.Reading) {
+        if let former = state.record.beforeRetirement.take(), self.hasSeenListed {
+            state.record = JobRecord(content: former)
+            state.isRetired = false
+        }
         if time.agrees { state.record.trustsStoreClock = true }
         let now = time.now(for: state.record)
         self.adoptSchedule(in: &state, at: now)
@@ -155,7 +161,8 @@ struct JobPlanner: Sendable {
         let awaited = awaited.flatMap { record.isPast($0) ? nil : $0 }
         if let request = record.openRequest(at: now) {
             let unused = record.isPast(Int64(now)) ? (record.latest ?? 0) + 1 : Int64(now)
-            return JobRecord.Run(time: record.unfinishedRun?.time ?? request.time ?? awaited ?? unused)
+            let due = awaited ?? self.dueTime(in: state, at: now)
+            return JobRecord.Run(time: record.unfinishedRun?.time ?? request.time ?? due ?? unused)
         }
         guard state.notes.pause == nil else { return nil }
         if let run = record.unfinishedRun {

@@ -33,6 +33,12 @@ struct RecordFields {
         }
     }
 
+    /// All fields from one on, as the content of another record.
+    subscript(from index: Int) -> String? {
+        get { index < self.fields.count ? self.fields[index...].joined(separator: "\t") : nil }
+        set { if let newValue { self[index] = newValue } }
+    }
+
     subscript(number index: Int) -> Int64? {
         get { self[index].flatMap { Int64($0) }.flatMap { $0.magnitude < 1 << 50 ? $0 : nil } }
         set { self[index] = newValue.map { String($0) } }
@@ -127,8 +133,15 @@ struct RecordFields {
 
 extension JobRecord {
     /// Reads a record.
-    init(_ stored: StoredJob) {
-        let fields = RecordFields(stored.content)
+    init(_ stored: StoredJob) { self.init(content: stored.content) }
+
+    /// The field from which on the record of an unscheduled job has its former content.
+    private static let firstFieldBeforeRetirement = 64
+
+    /// Reads the content of a record.
+    init(content: String) {
+        let fields = RecordFields(content)
+        self.beforeRetirement = fields[from: Self.firstFieldBeforeRetirement]
         self.next = fields[number: 0]
         self.due = fields[number: 1]
         self.lastSuccess = fields[seconds: 2]
@@ -203,6 +216,7 @@ extension JobRecord {
         fields[number: 31] = self.window
         fields[32] = self.makesUp ? "1" : nil
         self.times.write(to: &fields)
+        fields[from: Self.firstFieldBeforeRetirement] = self.beforeRetirement
         return fields.content
     }
 }

@@ -74,12 +74,17 @@ package struct JobRecord: Sendable, Hashable {
     /// What has become of past times.
     package var times = TimeAccount()
     var request: Request?
+    /// The content from before the job was unscheduled, with which a process that still has the job goes on.
+    var beforeRetirement: String?
 
     /// Whether the job was unscheduled, and no process has had it since.
     var isRetired: Bool { self.schedule == nil && self.next == nil && self.run == nil }
 
     /// What remains of an unscheduled job: enough to run no time twice if a process still has it, or has it again.
-    var retired: JobRecord { JobRecord(latest: self.latest, trustsStoreClock: self.trustsStoreClock) }
+    var retired: JobRecord {
+        guard !self.isRetired else { return self }
+        return JobRecord(latest: self.latest, trustsStoreClock: self.trustsStoreClock, beforeRetirement: self.content)
+    }
 
     /// The run that is in progress, or waits for another attempt.
     var unfinishedRun: Run? { self.run.flatMap { $0.completion == nil || $0.retryAt != nil ? $0 : nil } }

@@ -35,7 +35,7 @@ extension LockService {
     ///   - work: The work.
     /// - Returns: The result of the work, or `nil` if it was completed before.
     /// - Throws: The error of the work; ``LockError`` with code ``LockError/Code/invalidResource`` if other work could have
-    ///   the same name, because a part of its literal is `nil` or an object without a description, or because it is what
+    ///   the same name, because a part of its literal is `nil`, empty or without a description, or because it is what
     ///   another literal is escaped to; with code ``LockError/Code/unsupported`` if no store of the service can keep the
     ///   record; ``LockError`` if the store cannot tell whether the work was completed, or does not confirm the record; or
     ///   an error of ``withLock(_:mode:options:_:)``.

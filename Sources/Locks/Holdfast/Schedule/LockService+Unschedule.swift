@@ -15,14 +15,15 @@ extension LockService {
     ///
     /// The name can be scheduled again. It is then a new job that repeats no time; only an operator's pause stays.
     ///
-    /// The call waits for a run in this process, and for one lease at most while another process runs the job. If the
-    /// job itself calls the function, or the task is cancelled, the task of the job does the rest.
+    /// The call waits for the grace period of a run in this process, and for one lease at most while a run holds the
+    /// lock. If the job itself calls the function, or the task is cancelled, the task of the job does the rest.
     ///
     /// - Parameter name: The name of the job.
     /// - Throws: ``LockError`` if the store fails, or something else holds the lock of the job; or `CancellationError`.
     ///   The job has ended in this process then, and you can call the function again.
     public func unschedule(_ name: Resource) async throws {
-        if try await !self.schedules.unschedule(name) { try await JobControl(of: name, on: self).retire() }
+        let isRetired = try await self.schedules.unschedule(name, on: self.engine.clock)
+        if !isRetired { try await JobControl(of: name, on: self).retire() }
     }
 }
 

@@ -26,6 +26,13 @@ package final class RunningSchedules: Sendable {
             let event = Wakeup()
             if self.waiting.withLock({ $0?.append(event) }) != nil { _ = await event.wait() }
         }
+
+        /// Waits for the end, or gives up on a run that ignores the cancellation after its grace period.
+        func awaitEnd(ofGracePeriodOn clock: any LeaseClock) async {
+            let event = Wakeup()
+            guard self.waiting.withLock({ $0?.append(event) }) != nil else { return }
+            _ = await event.wait(until: clock.now + self.gracePeriod + RunningSchedules.timeToReact, on: clock)
+        }
     }
 
     private struct State {
@@ -33,6 +40,9 @@ package final class RunningSchedules: Sendable {
         var entries: [Resource: [Entry]] = [:]
         var isStopping = false
     }
+
+    /// How long a cancelled run has to end.
+    private static let timeToReact: Duration = .seconds(5)
 
     /// The schedule whose run the current task is a part of.
     @TaskLocal private static var current: Entry?
@@ -76,11 +86,11 @@ package final class RunningSchedules: Sendable {
     ///
     /// - Returns: Whether they retire the record; otherwise the caller has to.
     /// - Throws: The error of that, or `CancellationError`.
-    func unschedule(_ name: Resource) async throws -> Bool {
+    func unschedule(_ name: Resource, on clock: any LeaseClock) async throws -> Bool {
         let entries = self.state.withLock { $0.entries[name, default: []] }
         for entry in entries { entry.work.unschedule() }
         if entries.contains(where: { $0 === Self.current }) { return true }
-        for entry in entries { await entry.awaitEnd() }
+        for entry in entries { await entry.awaitEnd(ofGracePeriodOn: clock) }
         try Task.checkCancellation()
         guard entries.count == 1, let retirement = entries[0].retirement.withLock({ $0 }) else { return false }
         try retirement.get()

@@ -72,7 +72,9 @@ final class Scheduler: Sendable {
             group.addTask {
                 try? await self.engine.jobRequests.watch(self.job.name, in: self.engine) {
                     let record = JobRecord($0)
-                    if record.request?.openUntil != nil || self.recorder.hasSeenLaterRun(than: record) {
+                    if record.request?.openUntil != nil || record.isRetired
+                        || self.recorder.hasSeenLaterRun(than: record)
+                    {
                         self.request.wake(.signal)
                     }
                 }
@@ -146,10 +148,11 @@ final class Scheduler: Sendable {
         if state.record.content != read.stored?.content {
             // The others are about to restart a run of which only this process knows the end.
             let hasUnrecordedEnd = read.record.unfinishedRun != nil && state.record.unfinishedRun == nil
-            try await self.recorder.reconcileIfFree(
+            let isWritten = try await self.recorder.reconcileIfFree(
                 by: memory.planner,
                 within: hasUnrecordedEnd ? RestartGuard.delay : nil
             )
+            if isWritten { memory.planner.hasSeenListed = true }
         }
         return memory.planner.nextLook(in: state, after: now).map(Step.sleep) ?? .end(nil)
     }
@@ -167,6 +170,7 @@ final class Scheduler: Sendable {
             self.restarts.noteOutage()
         }
         memory.state = state
+        if state.isListed { memory.planner.hasSeenListed = true }
         if state.notes.pause == nil { memory.planner.lag = time.agrees ? max(0, (time.store ?? now) - now) : 0 }
 
         let other = time.store ?? max(time.host, Double(state.record.latest ?? 0))

@@ -54,7 +54,7 @@ extension LockCommands {
         if case .error(let line) = element {
             throw LockError(.storeUnavailable, "the record of a schedule was not read: \(line)")
         }
-        guard let text = element.text else { throw ScriptReplies.unreadable }
+        guard case .string = element, let text = element.text else { throw ScriptReplies.unreadable }
         return StoredJob(text: text)
     }
 }

@@ -155,7 +155,7 @@ public final class RedisLockStore: LockStore {
         modes: Set(LockMode.Kind.allCases),
         converts: true,
         showsWaits: true
-    ).backdating.withTimesAsTokens
+    ).backdating
 
     // MARK: - Acquiring
 

@@ -115,7 +115,7 @@ public final class RedisQuorumLockStore: LockStore {
             prioritizes: false,
             handsOver: false,
             maximumLease: self.configuration.restartGuard ?? Limits.maximumLease
-        ).backdating.withTimesAsTokens
+        ).backdating
     }
 
     /// Subscribes to signals; see ``LockStore/subscribe(_:)``.

@@ -144,7 +144,7 @@ struct ReplicaTests {
         let tier = try CacheEntry.tier(master.url + "?timeout=20s&replicas=1")
         try await withCacheService(configuration: configuration, tier: tier) { service in
             let cache = try service.sharedCache("n", of: String.self, keyedBy: String.self) {
-                $0.writing = .behind(Writer()) { $0.maximumDelay = .seconds(60) }
+                $0.writing = .behind(Writer(), journal: SimulatedJournal()) { $0.maximumDelay = .seconds(60) }
             }
             try await cache.writeToSource("new", for: "set")
             try await cache.removeFromSource("removed")

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastOperators
 import HoldfastTestSupport
 import Testing
 
@@ -39,6 +40,33 @@ struct HoldOffTests {
                 let loaded = try await stored()
                 #expect(!loaded.isNotFound && loaded.tags.isEmpty && loaded.keptFor == 750_000_000_000)
                 #expect((Duration.seconds(2000) ... .seconds(3000)).contains(.nanoseconds(loaded.holdOff)))
+            }
+        }
+    }
+
+    enum Order: CaseIterable { case purge, remove, set }
+
+    @Test(arguments: ClaimTests.Server.allCases.filter { $0 != .memory }, Order.allCases)
+    func `an operator's change spares a hold-off`(_ server: ClaimTests.Server, order: Order) async throws {
+        try await ClaimTests().with(server) { tier, _ in
+            let name = SharedServers.uniqueName()
+            try await withCacheService(tier: tier) { service in
+                let cache = try service.sharedCache(name, of: String.self, keyedBy: String.self) {
+                    $0.loadLease = .seconds(750)
+                    $0.writing = .through(Writer())
+                }
+                await #expect(throws: CancellationError.self) { try await cache.writeToSource("late", for: "k") }
+                #expect(try await cache.value(for: "k") { "loaded" } == "loaded")
+                let inspector = try TierInspector(tier, namespace: name)
+                let editor = TierEditor(inspector, bus: nil)
+                switch order {
+                case .purge:
+                    var purge = TierPurge(of: inspector, below: try await editor.invalidate(.all))
+                    while !purge.isDone { try await purge.step() }
+                case .remove: try await editor.remove(["k"])
+                case .set: _ = try await editor.write([TierEditor.Draft(key: "k", value: Array(#""set""#.utf8))])
+                }
+                #expect(try await tier.read(["k"], in: name).entries[0].holdOff ?? .zero > .seconds(2000))
             }
         }
     }

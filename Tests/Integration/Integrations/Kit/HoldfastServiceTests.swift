@@ -153,7 +153,7 @@ struct HoldfastServiceTests {
         let holdfast = try HoldfastService(url: "memory:")
         let source = Source(locks: holdfast.locks)
         let orders = try holdfast.caches.sharedCache("orders", of: Int.self, keyedBy: Int.self) {
-            $0.writing = .behind(source) { $0.maximumDelay = .seconds(3600) }
+            $0.writing = .behind(source, journal: SimulatedJournal()) { $0.maximumDelay = .seconds(3600) }
         }
         try await holdfast.start()
         try await holdfast.start()

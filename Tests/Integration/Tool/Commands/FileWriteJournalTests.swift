@@ -2,6 +2,7 @@
 
 import Foundation
 import Holdfast
+import HoldfastCore
 import HoldfastTestSupport
 import HoldfastTesting
 import Synchronization
@@ -319,6 +320,39 @@ struct FileWriteJournalTests {
         let events = Mutex<[CacheEvent]>([])
 
         func observe(_ event: CacheEvent) { self.events.withLock { $0.append(event) } }
+    }
+
+    @Test func `the changes in a journal of 0.7 are written, and later ones have higher versions`() async throws {
+        struct Writer: CacheWriter {
+            let changes = Collector<CacheChange<String, Int>>()
+
+            func write(_ changes: [CacheChange<String, Int>]) async throws { changes.forEach(self.changes.append) }
+        }
+        try await withDirectory { path in
+            try FileManager.default.createDirectory(
+                atPath: path,
+                withIntermediateDirectories: true,
+                attributes: [.posixPermissions: 0o700]
+            )
+            let bytes = try #require(Hex.bytes(of: StoredByVersion07.journal))
+            #expect(
+                FileManager.default.createFile(
+                    atPath: path + "/journal",
+                    contents: Data(bytes),
+                    attributes: [.posixPermissions: 0o600]
+                )
+            )
+            let writer = Writer()
+            try await withCacheService(tier: MemoryCacheTier()) { service in
+                let cache = try service.sharedCache("orders", of: Int.self, keyedBy: String.self) {
+                    $0.writing = .behind(writer, journal: FileWriteJournal(directory: path))
+                }
+                try await cache.writeToSource(4, for: "new")
+                #expect(cache.deadLetters().map(\.change.key) == ["refused"])
+            }
+            let changes = writer.changes.values.sorted { $0.version < $1.version }
+            #expect(changes.map(\.key) == ["a", "ä", "gone", "new"] && changes.map(\.value) == [2, 3, nil, 4])
+        }
     }
 
     @Test("a journal that cannot be rewritten works, and its cache reports that it grows")

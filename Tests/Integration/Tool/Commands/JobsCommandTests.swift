@@ -17,7 +17,10 @@ struct JobsCommandTests {
         defer { TemporaryDirectory.remove(files) }
         try await withHoldfast(url: "sqlite:\(files)/locks.db") { holdfast in
             await #expect(throws: Broken.self) {
-                try await holdfast.locks.runScheduled("nightly", every: .interval(.seconds(1))) { _ in throw Broken() }
+                let options = ScheduleOptions(continuesAfterFailure: false)
+                try await holdfast.locks.runScheduled("nightly", every: .interval(.seconds(1)), options: options) { _ in
+                    throw Broken()
+                }
             }
             try await holdfast.locks.once("message", keptFor: .seconds(3600)) { _ in }
         }

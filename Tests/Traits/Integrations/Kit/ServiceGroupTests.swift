@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Configuration && Logging && ServiceLifecycle
+import HoldfastTestSupport
 import Configuration
 import HoldfastKit
 import Logging
@@ -28,7 +29,7 @@ struct ServiceGroupTests {
         let holdfast = try HoldfastService(url: "memory:")
         let source = Source(locks: holdfast.locks)
         let orders = try holdfast.caches.cache("orders", of: Int.self, keyedBy: Int.self) {
-            $0.writing = .behind(source) { $0.maximumDelay = .seconds(3600) }
+            $0.writing = .behind(source, journal: SimulatedJournal()) { $0.maximumDelay = .seconds(3600) }
         }
         let services = ServiceGroup(services: [holdfast], logger: Logger(label: "test"))
         async let run: Void = services.run()

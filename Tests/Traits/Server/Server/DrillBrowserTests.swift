@@ -85,7 +85,8 @@ struct DrillBrowserTests {
 
     private func jobFailsAndThenLosesItsProcesses(_ holdfast: HoldfastService) async throws {
         @Sendable func schedule(fails: Bool) async throws {
-            try await holdfast.locks.runScheduled("invoices", every: .interval(.seconds(2))) { _ in
+            let options = ScheduleOptions(continuesAfterFailure: false)
+            try await holdfast.locks.runScheduled("invoices", every: .interval(.seconds(2)), options: options) { _ in
                 if fails { throw NoPaper() }
             }
         }

@@ -51,7 +51,12 @@ struct IncidentTests {
 
     @Test func `a queued write that ignores its timeout sends an alert`() throws {
         try Scene.play { scene in
-            let cache = try scene.cache(.behind(SlowWriter(clock: scene.clock, duration: .seconds(1000), isDeaf: true)))
+            let cache = try scene.cache(
+                .behind(
+                    SlowWriter(clock: scene.clock, duration: .seconds(1000), isDeaf: true),
+                    journal: SimulatedJournal()
+                )
+            )
             scene.clients { try await cache.writeToSource(0, for: $0) }
             #expect(try await scene.watch().alerts.map { $0.summary.hasPrefix("Queued writes") } == [true])
         }

@@ -93,20 +93,20 @@ extension WriteBehind {
         }
         // The cache reports a removal that fails, repeats it, and does not read the old entry meanwhile.
         if !isReconciled { await self.forget(changes.filter { !$0.value.isRepeated }.map(\.key)) }
-        let isDone = isReconciled || self.journal == nil
         self.state.withLock { state in
             for (key, change) in changes where state.ended[key]?.number == change.number {
                 state.ended[key]?.written = nil
                 state.ended[key]?.isRepeated = true
-                if isDone { state.ended[key] = nil }
+                if isReconciled { state.ended[key] = nil }
                 if state.queue.pending(key) == nil { state.entryVersions[key] = nil }
             }
         }
         self.forgetQueuedReads(of: changes.map(\.key))
-        for (key, change) in changes where isDone && change.isFinal {
+        self.releaseIdleHolds(of: changes.map(\.key))
+        for (key, change) in changes where isReconciled && change.isFinal {
             self.journal?.mark(key, version: change.version, as: .settled)
         }
-        return isDone
+        return isReconciled
     }
 
     /// Gives keys a new version, so that no value survives that was loaded from the source before.

@@ -51,6 +51,11 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             }
         }
 
+        /// The error of the change of a key of the call.
+        func error(of key: Key) -> (any Error)? {
+            if case .partial(let failures) = self { failures[key]?.error } else { self.error }
+        }
+
         /// The error of a change that was not written.
         var error: (any Error)? {
             switch self {
@@ -84,8 +89,10 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         var largestBatch: Int
         var lane = WriteLane.Kind.new
         var pauses: RetrySchedule
-        /// The ticket of its position in a lane of retries, once its own pause has ended.
-        var ticketOfRetry: UInt64?
+        /// The ticket of its position; `nil` while it waits for a change that is being written.
+        var ticket: UInt64?
+        /// Whether it is in a lane of retries, because its own pause has ended.
+        var isRetryDue = false
     }
 
     /// The changes of a key: one that waits, one that is being written, or both.
@@ -169,8 +176,7 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         // The change keeps its pause and the size of its batch, because the source has just rejected this key.
         if waiting.lane != .new, waiting.lane != .replacing {
             waiting.lane = .replacing
-            if let ticket = waiting.ticketOfRetry.take() {
-                self.holders[ticket] = nil
+            if waiting.isRetryDue {
                 return self.goOn(key, pending: waiting, at: now)
             }
         }
@@ -206,6 +212,31 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         )
     }
 
+    /// Makes the waiting change of a key due, without waiting for more.
+    mutating func hurry(_ key: Key) {
+        guard var waiting = self.items[key]?.waiting, waiting.lane == .new, waiting.offeredAt > Self.longAgo else {
+            return
+        }
+        waiting.offeredAt = Self.longAgo
+        if self.items[key]?.inFlight == nil {
+            self.goOnAsNew(key, pending: waiting)
+        } else {
+            self.items[key]?.waiting = waiting
+        }
+    }
+
+    private static var longAgo: Int64 { .min / 2 }
+
+    /// Takes back the change of a key that is not being written, or its dead letter.
+    mutating func withdraw(_ key: Key) {
+        self.letters[key] = nil
+        if let ticket = self.items[key]?.waiting.take()?.ticket { self.holders[ticket] = nil }
+        if self.items[key]?.inFlight == nil { self.items[key] = nil }
+    }
+
+    /// Counts a change that a later one has replaced before it came to the queue.
+    mutating func countMergedChange() { self.counts.coalesced &+= 1 }
+
     // MARK: - Going out
 
     /// When to call ``nextBatch(now:)`` again; `nil` when nothing waits.
@@ -218,8 +249,9 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         let lane = self[kind]
         guard let first = lane.positions.min else { return nil }
         guard kind == .new else { return self.isTryingSource ? nil : lane.pausedUntil }
-        let waitsForMore = !self.isDraining && lane.positions.count < self.options.maximumBatch
-        return waitsForMore ? max(first.rank, lane.pausedUntil) : lane.pausedUntil
+        // Otherwise refused changes would keep good ones behind them from their first attempt.
+        guard lane.positions.count < self.options.maximumBatch else { return .min }
+        return self.isDraining ? lane.pausedUntil : max(first.rank, lane.pausedUntil)
     }
 
     /// Takes the changes to write now.
@@ -242,7 +274,7 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             guard let key = self.holders[position.ticket], let pending = self.items[key]?.waiting else { continue }
             let rank = pending.lane == .split ? pending.largestBatch : pending.strikes
             self[pending.lane].positions.insert(WriteLane.Position(rank: Int64(rank), ticket: position.ticket))
-            self.items[key]?.waiting?.ticketOfRetry = position.ticket
+            self.items[key]?.waiting?.isRetryDue = true
         }
         for lane in WriteLane.Kind.allCases { _ = self.first(in: lane) }
     }
@@ -267,7 +299,6 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             self.holders[self[lane].positions.removeMin().ticket] = nil
             if next.pending.attempts > 0 { self.counts.retries &+= 1 }
             next.pending.attempts += 1
-            next.pending.ticketOfRetry = nil
             self.items[next.key] = Item(waiting: nil, inFlight: next.pending)
             batch.append(
                 Change(
@@ -375,6 +406,7 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         }
         // A source that refuses a change for good is not down.
         guard !outcome.isPermanent else { return }
+        guard lane != .new || batch.count < self.options.maximumBatch else { return }
         // One refused change fails a retry for each halving of its batch, so that many are no sign of an outage.
         let halvings = Int.bitWidth - self.options.maximumBatch.leadingZeroBitCount
         let toleratedCalls = lane == .split ? halvings : 0
@@ -396,8 +428,12 @@ struct WriteQueue<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
     /// Makes a change the one that waits for its key, and gives it a ticket.
     private mutating func position(for key: Key, pending: Pending, at due: Int64) -> WriteLane.Position {
-        self.items[key] = Item(waiting: pending)
+        if let former = pending.ticket { self.holders[former] = nil }
         self.nextTicket += 1
+        var pending = pending
+        pending.ticket = self.nextTicket
+        pending.isRetryDue = false
+        self.items[key] = Item(waiting: pending)
         self.holders[self.nextTicket] = key
         return WriteLane.Position(rank: due, ticket: self.nextTicket)
     }

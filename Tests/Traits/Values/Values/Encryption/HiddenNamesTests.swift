@@ -137,7 +137,9 @@ struct HiddenNamesTests {
     @Test
     func `reports and profiles name no hot key and no dead letter`() throws {
         try Outside.run { outside in
-            let process = try await outside.start(with: Self.ring(1)) { $0.writing = .behind(Database(refuses: true)) }
+            let process = try await outside.start(with: Self.ring(1)) {
+                $0.writing = .behind(Database(refuses: true), journal: SimulatedJournal())
+            }
             let caches = TierOperator(tier: outside, bus: outside, clock: outside.clock)
             _ = try await caches.overview()
             for _ in 0..<100 { _ = try await process.read(Self.key, source: "value") }

@@ -285,7 +285,7 @@ struct ConsistencyTests {
         let source = Source()
         source.fail { _ in Failure() }
         let behind: @Sendable (inout CacheConfiguration<String, String>) -> Void = {
-            $0.writing = .behind(source) { $0.maximumAttempts = nil }
+            $0.writing = .behind(source, journal: PaperJournal()) { $0.maximumAttempts = nil }
         }
         try simulateNodes(2, configure: behind) { shared, nodes in
             let row = Row(shared.clock)

@@ -31,7 +31,7 @@ struct RequiredTagsTests {
             try simulateNodes(2, configure: writing) { _, nodes in
                 switch store {
                 case .set: try await nodes[0].cache.set("untagged", for: "a")
-                case .update: try await nodes[0].cache.update("a") { _ in "untagged" }
+                case .update: try await nodes[0].cache.withLoader { _ in "old" }.update("a") { _ in "untagged" }
                 case .write: try await nodes[0].cache.writeToSource("untagged", for: "a")
                 case .load: _ = try await nodes[0].value("a", "untagged")
                 }

@@ -107,10 +107,10 @@ private struct Shop: Sendable {
         self.service = service
         self.products = try service.sharedCache("products", of: String.self, keyedBy: String.self) {
             $0.options.tags = ["shop"]
-            $0.writing = .behind(RefusingWriter())
+            $0.writing = .behind(RefusingWriter(), journal: PaperJournal())
         }
         self.sessions = try service.cache("sessions", of: String.self, keyedBy: String.self) {
-            $0.writing = .behind(RefusingWriter())
+            $0.writing = .behind(RefusingWriter(), journal: PaperJournal())
         }
         self.task = Task.simulated { try await service.run() }
         try await clock.settle()

@@ -29,7 +29,7 @@ struct CommitTests {
         let source = Source()
         try simulateNodes(1, options: CacheOptions()) {
             if change == .writeThrough { $0.writing = .through(source) }
-            if change == .writeBehind { $0.writing = .behind(source) }
+            if change == .writeBehind { $0.writing = .behind(source, journal: PaperJournal()) }
         } _: { shared, nodes in
             let cache = nodes[0].cache
             #expect(try await nodes[0].value("k", "old") == "old")
@@ -148,7 +148,7 @@ struct CommitTests {
     func laterChange(step: Int) throws {
         let source = Source()
         try simulateNodes(2, options: CacheOptions()) {
-            $0.writing = .behind(source) { $0.maximumDelay = .seconds(1) }
+            $0.writing = .behind(source, journal: PaperJournal()) { $0.maximumDelay = .seconds(1) }
         } _: { shared, nodes in
             shared.tier.fault = .delay(.milliseconds(10))
             let start = shared.clock.now

@@ -181,7 +181,7 @@ struct HealthTests {
             shared.clock.schedule(after: .seconds(4)) { shared.tier.fault = .none }
             try await withCacheService(try CacheService(tier: shared.tier, bus: shared.bus, clock: shared.clock)) {
                 let cache = try $0.sharedCache("test", of: String.self, keyedBy: String.self) {
-                    $0.writing = .behind(Source())
+                    $0.writing = .behind(Source(), journal: PaperJournal())
                 }
                 try await cache.writeToSource("new", for: "key")
             }

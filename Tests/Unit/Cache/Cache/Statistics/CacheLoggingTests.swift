@@ -40,14 +40,14 @@ struct CacheLoggingTests {
             .unlockedFill(cache: "c", error: error), .tierFailed(cache: "c", error: error), .tierReturned(tier: "t"),
             .unreadable(cache: "c"), .unshared(cache: "c"), .timed(cache: "c", step: .tierRead, duration: time),
             .written(cache: "c", count: 1, duration: time), .writeFailed(cache: "c", count: 1, error: error),
-            .writesLeft(cache: "c", count: 1, isJournaled: true), .journalTorn(cache: "c", bytes: 1),
+            .writesLeft(cache: "c", count: 1), .journalTorn(cache: "c", bytes: 1),
         ]
         let serious: [CacheEvent] = [
             .tierOutage(tier: "t", error: error), .tierFellBack(tier: "t", error: error),
             .tierReturnFailed(tier: "t", error: error), .invalidationFailed(cache: "c", error: error),
             .bulkheadFull(cache: "c"), .deadLettersFull(cache: "c"),
             .writeParked(cache: "c", attempts: 3, error: error),
-            .writesLeft(cache: "c", count: 1, isJournaled: false), .journalUnreadable(cache: "c", count: 1),
+            .journalUnreadable(cache: "c", count: 1),
             .journalFailed(cache: "c", error: error), .journalNotShortened(cache: "c", error: error),
         ]
         for event in daily + serious { self.observer.observe(event) }

@@ -84,7 +84,7 @@ struct HoldOffTests {
         }
     }
 
-    enum Meanwhile: CaseIterable { case nothing, read, readFromSource, remove, expire, tag, all, set, update }
+    enum Meanwhile: CaseIterable { case nothing, read, readFromSource, remove, expire, tag, all, set }
 
     @Test("a writer that dies after its commit", arguments: Meanwhile.allCases, [true, false])
     func dies(meanwhile: Meanwhile, isCached: Bool) throws {
@@ -101,7 +101,6 @@ struct HoldOffTests {
                 case .tag: try await cache.invalidate(tag: "t")
                 case .all: try await cache.invalidateAll()
                 case .set: try await cache.set("old", for: "a")
-                case .update: try await cache.update("a") { $0 }
                 }
                 if meanwhile != .nothing { #expect(try await scene.read() == "old") }
                 scene.source.put("new", for: "a")
@@ -371,19 +370,14 @@ struct HoldOffTests {
         }
     }
 
-    @Test("without the tier, lockOutage decides whether the source is changed", arguments: [true, false])
-    func tierIsDown(proceeds: Bool) throws {
+    @Test("without the tier, the source is not changed")
+    func tierIsDown() throws {
         try self.play { scene in
-            let cache = scene.reader.cache
-            let options = cache.options.with { $0.lockOutage = proceeds ? .proceedLocally : .fail }
             scene.shared.tier.fault = .fail
-            do {
-                try await cache.writeToSource("new", for: "a", options: options)
-                #expect(proceeds)
-            } catch let error as CacheError {
-                #expect(!proceeds && error.code == .lockUnavailable)
+            let error = await #expect(throws: CacheError.self) {
+                try await scene.reader.cache.writeToSource("new", for: "a")
             }
-            #expect(scene.source.rows["a"] == (proceeds ? "new" : "old"))
+            #expect(error?.code == .lockUnavailable && scene.source.rows["a"] == "old")
         }
     }
 

@@ -11,7 +11,7 @@ import Testing
 
 extension Node {
     /// Reads a key from a source through the cache; `nil` if it has no value.
-    fileprivate func read(_ key: String, from source: Source, runs: Counter? = nil) async throws -> String? {
+    func read(_ key: String, from source: Source, runs: Counter? = nil) async throws -> String? {
         do {
             return try await self.cache.value(for: key) {
                 runs?.next()
@@ -283,15 +283,18 @@ struct SourceWriteTests {
     }
 
     @Test("without the lock, a version follows the time of the lock store")
-    func betweenTokens() {
+    func betweenTokens() throws {
+        let clock = ManualClock()
+        let service = try CacheService(clock: clock)
         // The clock of the store is an hour behind that of this machine.
-        let token = ChangeVersions(first: 1).next(now: 0) - 3_600_000_000
-        let versions = ChangeVersions(first: 1)
-        #expect(!versions.canReplaceToken(isKnownToUseTimes: false))
-        #expect(versions.next(token: FencingToken(rawValue: token), now: 0) == token)
-        #expect(versions.canReplaceToken(isKnownToUseTimes: true))
-        #expect(versions.next(now: 2_000_000_000) == token + 2_000_000)
-        #expect(versions.next(now: 2_000_000_000) == token + 2_000_001)
+        let rank = ChangeVersions(first: 1, in: service).next() - 3_600_000_000
+        let versions = ChangeVersions(first: 1, in: service)
+        versions.note(rank: rank)
+        #expect(versions.version(ofRank: rank) == rank)
+        clock.advance(by: .seconds(2))
+        #expect(versions.next(from: rank) == rank + 1)
+        #expect(versions.next() == rank + 2_000_000)
+        #expect(versions.next() == rank + 2_000_001)
     }
 
     @Test("a write whose version cannot be placed among counted tokens is refused", arguments: [true, false])
@@ -384,7 +387,7 @@ struct SourceWriteTests {
     @Test("a retried dead letter replaces the value that was loaded meanwhile")
     func retriedLocally() throws {
         try simulate { clock in
-            let written = try Written(clock: clock) { .behind($0) }
+            let written = try Written(clock: clock) { .behind($0, journal: PaperJournal()) }
             written.source.put("old", for: "a")
             written.source.fail { _ in PermanentWriteFailure("refused") }
             try await written.run {
@@ -404,7 +407,7 @@ struct SourceWriteTests {
     @Test("a value that was read from the queue does not outlive the tags of its loader")
     func queuedRead() throws {
         try simulate { clock in
-            let written = try Written(clock: clock) { .behind($0) }
+            let written = try Written(clock: clock) { .behind($0, journal: PaperJournal()) }
             try await written.run {
                 try await written.cache.writeToSource("new", for: "a", options: CacheOptions().with { $0.tags = ["t"] })
                 written.cache.remove("a")

@@ -10,7 +10,7 @@ struct SourceOutageTests {
     @Test("an outage makes no dead letters", arguments: [1, 20], [true, false])
     func outage(keys: Int, failsByKey: Bool) throws {
         try simulate { clock in
-            let written = try Written(clock: clock) { .behind($0) }
+            let written = try Written(clock: clock) { .behind($0, journal: PaperJournal()) }
             written.source.fail { changes in
                 guard failsByKey else { return Failure() }
                 return PartialWriteFailure(Dictionary(uniqueKeysWithValues: changes.map { ($0.key, Failure()) }))
@@ -29,7 +29,7 @@ struct SourceOutageTests {
     @Test("a change that fails while others succeed becomes a dead letter")
     func poison() throws {
         try simulate { clock in
-            let written = try Written(clock: clock) { .behind($0) }
+            let written = try Written(clock: clock) { .behind($0, journal: PaperJournal()) }
             written.source.fail { $0.contains { $0.key == "bad" } ? Failure() : nil }
             try await written.run {
                 try await written.cache.writeToSource("1", for: "bad")

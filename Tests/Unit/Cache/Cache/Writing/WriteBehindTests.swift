@@ -13,7 +13,7 @@ struct WriteBehindTests {
     @Test("the cache has a value at once, and the source gets several changes together a little later")
     func batch() throws {
         try simulate { clock in
-            let written = try Written(clock: clock) { .behind($0) }
+            let written = try Written(clock: clock) { .behind($0, journal: PaperJournal()) }
             try await written.run {
                 try await written.cache.writeToSource("1", for: "a")
                 try await written.cache.writeToSource("1", for: "b")
@@ -31,7 +31,9 @@ struct WriteBehindTests {
 
     @Test("a read returns a queued change that memory has evicted")
     func readPending() async throws {
-        let written = try Written(capacity: 1) { .behind($0) { $0.maximumDelay = .seconds(3600) } }
+        let written = try Written(capacity: 1) {
+            .behind($0, journal: PaperJournal()) { $0.maximumDelay = .seconds(3600) }
+        }
         written.source.put("old", for: "a")
         written.source.put("old", for: "gone")
         try await written.run {
@@ -53,7 +55,7 @@ struct WriteBehindTests {
 
     @Test("a load that began before a write does not restore the old value")
     func staleLoad() async throws {
-        let written = try Written { .behind($0) { $0.maximumDelay = .seconds(3600) } }
+        let written = try Written { .behind($0, journal: PaperJournal()) { $0.maximumDelay = .seconds(3600) } }
         try await written.run {
             let gate = Gate()
             let load = Task {
@@ -73,7 +75,7 @@ struct WriteBehindTests {
     @Test("the last of several changes of a key is written, also a set after a removal")
     func coalescing() throws {
         try simulate { clock in
-            let written = try Written(clock: clock) { .behind($0) }
+            let written = try Written(clock: clock) { .behind($0, journal: PaperJournal()) }
             try await written.run {
                 for number in 0..<100 {
                     try await written.cache.writeToSource("\(number)", for: "a")
@@ -92,7 +94,7 @@ struct WriteBehindTests {
     func failing(seed: UInt64) throws {
         try simulate(seed: seed) { clock in
             let written = try Written(clock: clock) {
-                .behind($0) {
+                .behind($0, journal: PaperJournal()) {
                     $0.maximumAttempts = nil
                     $0.maximumBatch = 4
                     $0.concurrentBatches = 3
@@ -184,7 +186,7 @@ struct WriteBehindTests {
     @Test("a permanent failure is not retried")
     func permanent() throws {
         try simulate { clock in
-            let written = try Written(clock: clock) { .behind($0) }
+            let written = try Written(clock: clock) { .behind($0, journal: PaperJournal()) }
             written.source.fail { _ in PermanentWriteFailure("no such column") }
             try await written.run {
                 try await written.cache.writeToSource("1", for: "a")
@@ -198,7 +200,7 @@ struct WriteBehindTests {
     func overflow() throws {
         try simulate { clock in
             let full = try Written(clock: clock) {
-                .behind($0) {
+                .behind($0, journal: PaperJournal()) {
                     $0.capacity = 2
                     $0.overflow = .fail
                     $0.maximumDelay = .seconds(3600)
@@ -211,7 +213,7 @@ struct WriteBehindTests {
                 #expect(full.cache.cached("c") == nil)
             }
             let gate = Gate()
-            let waiting = try Written(clock: clock) { .behind($0) { $0.capacity = 1 } }
+            let waiting = try Written(clock: clock) { .behind($0, journal: PaperJournal()) { $0.capacity = 1 } }
             waiting.source.wait(at: gate)
             try await waiting.run {
                 try await waiting.cache.writeToSource("1", for: "a")
@@ -233,7 +235,7 @@ struct WriteBehindTests {
     func hanging() throws {
         try simulate { clock in
             let written = try Written(clock: clock) {
-                .behind($0) {
+                .behind($0, journal: PaperJournal()) {
                     $0.attemptTimeout = .seconds(1)
                     $0.maximumDelay = .zero
                 }

@@ -22,7 +22,7 @@ struct WriteJournalTests {
             }
             #expect(first.source.calls.isEmpty)
             let left = first.log.all.compactMap {
-                if case .writesLeft(_, let count, true) = $0 { count } else { nil }
+                if case .writesLeft(_, let count) = $0 { count } else { nil }
             }
             #expect(left == [2])
 
@@ -127,7 +127,7 @@ struct WriteJournalTests {
     func drain() throws {
         try simulate { clock in
             let written = try Written(clock: clock) {
-                .behind($0) {
+                .behind($0, journal: PaperJournal()) {
                     $0.maximumDelay = .seconds(3600)
                     $0.maximumBatch = 3
                 }
@@ -155,7 +155,7 @@ struct WriteJournalTests {
     @Test("a shutdown ends after its timeout, and reports the changes that are left")
     func drainTimeout() throws {
         try simulate { clock in
-            let written = try Written(clock: clock) { .behind($0) }
+            let written = try Written(clock: clock) { .behind($0, journal: PaperJournal()) }
             written.source.fail { _ in Failure() }
             async let run: Void = written.service.run()
             try await written.cache.writeToSource("1", for: "a")
@@ -163,7 +163,7 @@ struct WriteJournalTests {
             try await clock.wait { written.log.all.contains { if case .writesLeft = $0 { true } else { false } } }
             try await run
             let left = written.log.all.compactMap {
-                if case .writesLeft(_, let count, false) = $0 { count } else { nil }
+                if case .writesLeft(_, let count) = $0 { count } else { nil }
             }
             #expect(left == [1])
         }
@@ -171,7 +171,9 @@ struct WriteJournalTests {
 
     @Test("`withCacheService` writes queued changes when its closure returns", arguments: [true, false])
     func endOfWork(isSlow: Bool) async throws {
-        let written = try Written { .behind($0) { $0.maximumDelay = isSlow ? .seconds(3600) : .zero } }
+        let written = try Written {
+            .behind($0, journal: PaperJournal()) { $0.maximumDelay = isSlow ? .seconds(3600) : .zero }
+        }
         let name = try await withCacheService(written.service) { _ in
             try await written.cache.writeToSource("1", for: "a")
             return written.cache.name

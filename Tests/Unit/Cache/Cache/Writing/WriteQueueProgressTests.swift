@@ -77,11 +77,22 @@ struct WriteQueueProgressTests {
         var pipeline = Pipeline()
         pipeline.isDown = true
         pipeline.run(for: .seconds(120), every: .milliseconds(50)) { $0.offerNewKey(refusedWithChance: 0.1) }
-        #expect(pipeline.calls <= 60)
+        // Each full batch of the 2,400 changes gets a call.
+        #expect(pipeline.calls <= 60 + 24)
         #expect(pipeline.queue.letters.isEmpty)
         pipeline.isDown = false
         pipeline.run(for: .seconds(90), every: .milliseconds(50)) { $0.offerNewKey(refusedWithChance: 0.1) }
         #expect(pipeline.unwritten.count < 200)
+    }
+
+    @Test
+    func `an import that is refused does not keep a good change from its first attempt`() {
+        var pipeline = Pipeline()
+        for _ in 0..<2000 { pipeline.offerNewKey(refusedWithChance: 1) }
+        pipeline.run(for: .seconds(3))
+        pipeline.offerNewKey(refusedWithChance: 0)
+        pipeline.run(for: .seconds(1))
+        #expect(pipeline.unwritten.count == 0)
     }
 
     @Test(arguments: [3, 20])

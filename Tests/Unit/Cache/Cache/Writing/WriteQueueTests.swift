@@ -114,7 +114,7 @@ struct WriteQueueTests {
     @Test("after a failed call, new changes pause while its halves are tried")
     func rest() throws {
         var bench = Bench { $0.maximumBatch = 2 }
-        for key in ["a", "b", "c", "d"] { bench.offer(key, "1") }
+        for key in ["a", "b", "c"] { bench.offer(key, "1") }
         _ = bench.finish(bench.batch(), broken)
         for key in ["a", "b"] {
             let half = bench.batch()

@@ -148,7 +148,7 @@ struct WriteThroughTests {
     func sharedBehind() async throws {
         let source = Source()
         let configure = { @Sendable (configuration: inout CacheConfiguration<String, String>) in
-            configuration.writing = .behind(source) { $0.maximumDelay = .seconds(3600) }
+            configuration.writing = .behind(source, journal: PaperJournal()) { $0.maximumDelay = .seconds(3600) }
         }
         try await withNodes(2, configure: configure) { shared, nodes in
             _ = try await nodes[1].value("a", "old")
@@ -211,28 +211,21 @@ struct WriteThroughTests {
     }
 
     @Test("when the lock is lost while the cache changes, the cache removes the key")
-    func lostWhileApplying() async throws {
-        let configure = { @Sendable (configuration: inout CacheConfiguration<String, String>) in
-            configuration.writing = .through(Source())
-        }
-        try await withNodes(2, configure: configure) { shared, nodes in
-            let lease = try await nodes[0].locks.acquire("write/a")
-            let cache = nodes[0].cache
-            let apply: () async throws -> Void = {
-                try await cache.set("old", for: "a")
-                _ = try await nodes[1].store.forceRelease("write/a")
-                #expect(await eventually { (try? lease.checkValid()) == nil })
-            }
-            let write = SourceWrite(
-                cache: cache.memory,
-                key: "a",
-                action: .set("old"),
-                forget: { try await cache.remove("a") }
-            )
-            try await write.run(apply: apply, prepare: { lease })
+    func lostWhileApplying() throws {
+        let gate = Gate()
+        try simulateNodes(2, loadLease: .milliseconds(100)) {
+            $0.writing = .through { _ in await gate.pass() }
+        } _: { shared, nodes in
+            let write = Task.simulated { try await nodes[0].cache.writeToSource("old", for: "a") }
+            try await shared.clock.settle()
+            shared.tier.fault = .delay(.milliseconds(150))
+            gate.open()
+            try await shared.clock.settle()
+            _ = try await nodes[1].store.forceRelease("cache-write/test/a")
+            try await write.value
+            shared.tier.fault = .none
             let found = try await nodes[1].cache.get("a")
             #expect(found == nil)
-            withExtendedLifetime(shared) {}
         }
     }
 

@@ -37,6 +37,7 @@ struct OnceNameTests {
             "m/\(Wrapper(value: Self.missing))", "\(base)/send", "m/\(Order())", "m/\(Optional(Order()))",
             "m/\([Order()])",
             "m/\(Account())", "m/\(Wrapper(value: Order()))", "m/\(Data([1, 2]))",
+            "m/\("")", "m:\(""):send", "m/\([UInt8]())", "m/\(Date(timeIntervalSince1970: 0.5))",
             "m/\("a%7Bb%7D")", "m/\("%0A%25")", "\("%")",
             "\(Resource(escaping: String(repeating: "x", count: 600)).name)",
         ]
@@ -49,7 +50,7 @@ struct OnceNameTests {
             "m/\(Invoice())",
             "m/\(Kind.refund)", "m/\(Wrapper(value: 7))", "m/\(Key(tenant: 1, region: nil))", "m/\([1, 2])", "m/\(1.5)",
             "m/\("16 bytes"[...])", "m/\("a{b}")", "m/\("a%20b")", "m/\("50%")", "m/\("%7B%22a%22%7D")", "m/\("%25")",
-            "\(escaped)/send",
+            "\(escaped)/send", "m/\("")x", "m/y\("")", "m/\(Date(timeIntervalSince1970: 0))",
             "m/\(Resource(escaping: "c%7Bd%7D"))", "m/\(String(repeating: "x", count: 600))", "\("")",
         ]
     }

@@ -75,6 +75,45 @@ struct UnscheduleTests {
         }
     }
 
+    @Test func `a replica that still has the job makes its retries`() throws {
+        try JobFleet.run { fleet in
+            try await fleet.replica(Self.hourly, options: ScheduleOptions(retries: 1, retryDelay: .seconds(300))) { _ in
+                throw JobFleet.Broken()
+            } during: { _ in
+                try await fleet.sleep(until: Self.hour + 10)
+                try await fleet.bench.locks.unschedule("job")
+                try await fleet.bench.sleep(.seconds(6))
+                #expect(try await fleet.bench.locks.jobs().count == 1)
+                try await fleet.sleep(until: Self.hour + 1000)
+            }
+            #expect(fleet.runs.values == [Self.hour, Self.hour])
+        }
+    }
+
+    @Test func `a run that ignores its cancellation does not keep the caller`() throws {
+        try JobFleet.run { fleet in
+            try await fleet.replica(Self.hourly, options: ScheduleOptions(atMost: .seconds(20))) { _ in
+                try await fleet.bench.start { try await fleet.bench.sleep(.seconds(600)) }.value
+            } during: { host in
+                try await fleet.sleep(until: Self.hour + 1)
+                try await host.locks.unschedule("job")
+                #expect(fleet.now < Self.hour + 60)
+                #expect(try await fleet.bench.locks.jobs().isEmpty)
+                try await fleet.sleep(until: Self.hour + 700)
+            }
+        }
+    }
+
+    @Test func `an overdue time can be dismissed while it may still run`() throws {
+        try JobFleet.run { fleet in
+            try await fleet.replica(Self.hourly, until: Self.hour + 10)
+            try await fleet.sleep(until: 2 * Self.hour + 1500)
+            #expect(try await fleet.control.dismiss(nil) == 1)
+            try await fleet.replica(Self.hourly, until: 2 * Self.hour + 1600)
+            #expect(fleet.runs.values == [Self.hour])
+        }
+    }
+
     @Test func `a replica that stands by does not repeat the last run`() throws {
         try JobFleet.run { fleet in
             try await fleet.replica(Self.hourly) { _ in
