@@ -49,6 +49,9 @@ final class GuardedLocks: Sendable {
     /// The state of the circuit breaker.
     var circuit: CircuitState { self.gate.circuit }
 
+    /// The error that has opened the breaker; `nil` while it is closed.
+    var outage: (any Error)? { self.gate.outage }
+
     /// Why loads and writes get no locks; `nil` if they do.
     var error: (any Error)? {
         guard let refusal = self.refusal.withLock({ $0 }), self.clock.now < refusal.countsUntil else {

@@ -52,11 +52,18 @@ final class ChangeVersions: Sendable {
 
     /// Reads the clock of the store, unless that was tried lately; the last reading stays if the store fails.
     func readClock() async {
-        guard !self.isCounting, let locks = self.locks, locks.hasClock else { return }
+        guard !self.isCounting, let locks = self.locks, locks.hasClock, locks.outage == nil else { return }
         let now = self.clock.now
         guard self.state.withLock({ now >= $0.checkedAt?.after(Self.readingInterval) ?? .min }) else { return }
         if let time = try? await locks.time() { return self.note(rank: time) }
         if !Task.isCancelled { self.state.withLock { $0.checkedAt = now } }
+    }
+
+    /// A time that the clock of the store has passed, even if that of this host runs faster; 0 if none is known.
+    var leastTimeOfStore: UInt64 {
+        guard let reading = self.state.withLock({ $0.reading }) else { return 0 }
+        let elapsed = UInt64(max(0, self.clock.now - reading.at) / 1000)
+        return reading.time + elapsed - elapsed / 1000
     }
 
     /// Notes the rank of a lease that has just arrived.
@@ -77,7 +84,7 @@ final class ChangeVersions: Sendable {
 
     /// Returns a version above all earlier ones of this cache in this process.
     ///
-    /// - Parameter rank: The rank of the lease under which the change is made; `nil` without one.
+    /// - Parameter rank: A time of the store at which the lock of the change was held; `nil` without one.
     /// - Returns: The version.
     func next(from rank: UInt64? = nil) -> UInt64 {
         let now = self.clock.now

@@ -61,7 +61,10 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         let offer = merged.join(change, of: self.key)
         defer { merged.leave(offer, of: self.key) }
         try await self.inTurn {
-            let hasWritten = try await merged.write(offer, of: self.key) { change in try await self.write { change } }
+            let hasWritten = try await merged.write(offer, of: self.key) { change in
+                try self.source.behind?.checkTimeLeft(ofCallAt: self.start)
+                try await self.write { change }
+            }
             if !hasWritten { self.source.behind?.countMergedChange() }
         }
     }
@@ -79,6 +82,7 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         write.isUpdate = true
         var new: Value?
         try await self.inTurn {
+            if self.source.merged != nil { try self.source.behind?.checkTimeLeft(ofCallAt: self.start) }
             try await write.write {
                 new = try makeValue(await self.oldValue(by: loader))
                 return try self.checkedChange(to: new)
@@ -96,13 +100,19 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         let rank = try await queue.holdKey(self.key, options: self.options, isRequired: self.isUpdate)
         defer { queue.leaveKey(self.key) }
         let change = try await decide()
-        if self.isUpdate { try queue.checkHold(of: self.key) }
+        if self.isUpdate, queue.hasLostHold(of: self.key) {
+            throw CacheError.lostLock(ofUpdateIn: self.cache.name, isWritten: false)
+        }
         if rank == nil { await self.source.versions.readClock() }
         // The queue first: a reader finds the change there if the cache evicts it.
         try await queue.enqueue(change.action, for: self.key, rank: rank)
-        // The change is accepted, so no error reaches the caller from here on.
-        let isStored = (try? await self.storeQueued(change, of: queue)) != nil
-        if !isStored || queue.hasOutlived(change.action, for: self.key) { await self.forgetKey() }
+        // When the lock is lost, before or during the change of the cache, its new holder may have written a newer value.
+        let wasLost = queue.hasLostHold(of: self.key)
+        let isStored = wasLost ? false : (try? await self.storeQueued(change, of: queue)) != nil
+        if !isStored || queue.hasLostHold(of: self.key) || queue.hasOutlived(change.action, for: self.key) {
+            await self.forgetKey()
+        }
+        if self.isUpdate, wasLost { throw CacheError.lostLock(ofUpdateIn: self.cache.name, isWritten: true) }
     }
 
     /// Throws if the cache refuses a value, which must then not reach the source either.
@@ -150,7 +160,8 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
             options.tags = self.cache.keyTags(self.key)
         }
         let content = change.value.map(Content.value) ?? .notFound
-        try await queue.storeEntry(of: self.key) {
+        let takesLocks = self.cache.writeLocks(for: self.options, isRequired: false) != nil
+        try await queue.storeEntry(of: self.key, needsHold: takesLocks) {
             try await shared.store(content, for: self.key, options: options, purpose: .queuedChange)
         }
     }

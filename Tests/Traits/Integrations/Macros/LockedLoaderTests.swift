@@ -116,7 +116,12 @@ struct LockedLoaderTests {
         try self.withStocks { stock, _ async throws in
             _ = try await stock.count()
             try await stock.clock.sleep(for: .seconds(21))
-            #expect(try await stock.order { try await stock.count() } == 7)
+            // A read under the lock would take no stale value.
+            let order = Task.simulated { try await stock.order { 0 } }
+            try await stock.clock.settle()
+            #expect(try await stock.count() == 7)
+            #expect(await stock.story == "recount()order(")
+            _ = try await order.value
             try await stock.clock.sleep(for: .seconds(2))
             #expect(await stock.story == "recount()order()recount()")
         }

@@ -37,7 +37,7 @@ extension WriteBehind {
             try? await pauses.retrying(sleep: clock.sleep) {
                 if self.journal?.unreadableCount ?? 0 > 0, clock.now >= nextRead {
                     // A dictionary or a key may have arrived.
-                    await self.forget(self.restore())
+                    await self.resume(self.restore())
                     readPause = min(readPause * 2, Self.longestReadPause)
                     nextRead = clock.now.after(readPause)
                 }
@@ -103,6 +103,7 @@ extension WriteBehind {
         }
         self.forgetQueuedReads(of: changes.map(\.key))
         self.releaseIdleHolds(of: changes.map(\.key))
+        self.holdQueuedKeys(changes.map(\.key))
         for (key, change) in changes where isReconciled && change.isFinal {
             self.journal?.mark(key, version: change.version, as: .settled)
         }
@@ -111,23 +112,30 @@ extension WriteBehind {
 
     /// Gives keys a new version, so that no value survives that was loaded from the source before.
     ///
-    /// The entry of the last change is written again while it is needed, which saves a load. All others are removed.
+    /// The entry of the last change is written again while it is needed, which saves a load. Another written
+    /// entry stays until the source has the change, since it may be one from before a restart. All others are removed.
     private func renewOrRemove(_ keys: [Key], in cache: Cache<Key, Value>, tierClient: TierClient)
         async throws
     {
         var change = TierChange(cache, tierClient: tierClient)
         change.onFailure = .ignore
         let own = self.state.withLock { state in
-            keys.compactMap { key -> (key: Key, version: UInt64)? in
+            keys.compactMap { key -> (key: Key, version: UInt64?, isQueued: Bool)? in
+                guard state.queue.pending(key) == nil else { return (key, state.entryVersions[key], true) }
                 // That of a removal is needed only until the source has it.
-                if case .set? = state.ended[key]?.written {} else if state.queue.pending(key) == nil { return nil }
-                return state.entryVersions[key].map { (key, $0) }
+                guard case .set? = state.ended[key]?.written else { return nil }
+                return state.entryVersions[key].map { (key, $0, false) }
             }
         }
+        .filter { cache.box($0.key).name.utf8.count <= CacheLimits.maximumKey }
         var entries: [TierChange.Entry] = []
-        for ((key, version), lookup) in zip(own, await tierClient.lookUp(own.map { cache.box($0.key).name })) {
+        var spared: Set<Key> = []
+        for ((key, version, isQueued), lookup) in zip(own, await tierClient.lookUp(own.map { cache.box($0.key).name }))
+        {
             if case .unavailable(let error) = lookup { throw error }
-            guard case .found(let found) = lookup, found.freshness == .fresh, found.keyState.version == version else {
+            guard case .found(let found) = lookup, found.isFreshAndWritten else { continue }
+            guard let version, found.keyState.version == version else {
+                if isQueued { spared.insert(key) }
                 continue
             }
             var update = cache.update(from: found, options: cache.options, since: change.generation)
@@ -152,18 +160,22 @@ extension WriteBehind {
         self.state.withLock { $0.entryVersions.merge(renewed) { $1 } }
         // A journal can have keys that are too long for a tier.
         try await change.remove(
-            keys.filter { renewed[$0] == nil }.map { cache.box($0) }.filter {
+            keys.filter { renewed[$0] == nil && !spared.contains($0) }.map { cache.box($0) }.filter {
                 $0.name.utf8.count <= CacheLimits.maximumKey
             }
         )
     }
 
     /// Runs the write of a queued change to the tier, which returns the version of its entry.
-    func storeEntry(of key: Key, _ write: () async throws -> UInt64) async throws {
+    ///
+    /// An entry whose write has lacked the lock that it needs is removed in the end, as the source may ignore its change.
+    func storeEntry(of key: Key, needsHold: Bool, _ write: () async throws -> UInt64) async throws {
         try await self.entryLocks.withLock(for: [key]) {
             let version = try await write()
             self.state.withLock { state in
-                if state.queue.pending(key) != nil || state.ended[key] != nil { state.entryVersions[key] = version }
+                let isNeeded = state.queue.pending(key) != nil || state.ended[key] != nil
+                let isOrdered = !needsHold || state.validHold(of: key) != nil
+                state.entryVersions[key] = isNeeded && isOrdered ? version : nil
             }
         }
     }

@@ -8,7 +8,7 @@ import Synchronization
 /// The write lock of a key, which a process keeps while its journal is ahead of the source.
 struct KeyHold: Sendable {
     let lease: Lease
-    /// The number from which the versions of its changes are made.
+    /// The number below the versions of its changes.
     let rank: UInt64?
     /// Whether another process waits for the key, or may, so that its change is written at once.
     var isWanted: Bool
@@ -33,7 +33,7 @@ extension WriteBehind {
     ///
     /// Calls for one key must not overlap.
     ///
-    /// - Returns: The rank of the lock; `nil` without one.
+    /// - Returns: The least version of the change, from a moment at which the lock was held; `nil` without one.
     /// - Throws: ``CacheError`` with code ``CacheError/Code/conflict`` or ``CacheError/Code/lockUnavailable``, or
     ///   `CancellationError`.
     func holdKey(_ key: Key, options: CacheOptions, isRequired: Bool) async throws -> UInt64? {
@@ -43,18 +43,19 @@ extension WriteBehind {
         }
         let deadline = cache.now.after(options.hardTimeout)
         try await self.awaitSource(until: deadline) { $0.holds[key]?.isWanted == true }
-        let (kept, lost) = self.state.withLock { state -> (KeyHold?, KeyHold?) in
-            guard state.holds[key]?.isValid == true else { return (nil, state.holds.removeValue(forKey: key)) }
-            state.holds[key]?.isInUse = true
-            return (state.holds[key], nil)
+        if self.state.withLock({ $0.validHold(of: key) != nil }) { await self.versions.readClock() }
+        let time = self.versions.leastTimeOfStore
+        let kept = self.state.withLock { state in
+            if state.validHold(of: key) != nil { state.holds[key]?.isInUse = true }
+            return state.validHold(of: key)
         }
-        if let kept { return kept.rank }
-        await lost?.lease.release()
+        if let kept { return kept.rank.map { max($0, time) } }
         do {
+            // A caller under a lock has just got an answer of the store. Others do not wait for one that may not come.
+            if let outage = locks.outage as? LockError, !isRequired, !HeldLocks.isAnyHeld { throw outage }
+            await self.dropHold(of: key)
             let hold = try await self.acquire(cache.box(key), from: locks, in: cache, until: deadline)
-            if let rank = hold.rank { self.versions.note(rank: rank) }
-            self.state.withLock { $0.holds[key] = hold }
-            self.hurryOnRequest(key, events: hold.lease.events)
+            self.keep(hold, of: key)
             return hold.rank
         } catch let error as LockError {
             guard !isRequired, options.lockOutage == .proceedLocally else {
@@ -65,11 +66,38 @@ extension WriteBehind {
         }
     }
 
-    /// Throws unless the lock of a key is still held.
-    func checkHold(of key: Key) throws(CacheError) {
-        if self.state.withLock({ $0.holds[key]?.isValid == false }) {
-            throw .lostLock(ofUpdateIn: self.name, isWritten: false)
+    /// Whether a key had a lock, and has lost it.
+    func hasLostHold(of key: Key) -> Bool { self.state.withLock { $0.holds[key]?.isValid == false } }
+
+    /// Takes the free locks of keys whose changes have none, as after a restart or an outage of the lock store.
+    func holdQueuedKeys(_ keys: [Key]) {
+        guard let cache = self.cache, let locks = cache.writeLocks(for: cache.options, isRequired: false),
+            locks.outage == nil
+        else { return }
+        @Sendable func isUnlocked(_ key: Key) -> Bool {
+            self.state.withLock { $0.queue.pending(key) != nil && $0.validHold(of: key) == nil }
         }
+        for key in keys where isUnlocked(key) {
+            self.service.tasks.add {
+                try? await cache.source?.turns.withLock(for: [key]) {
+                    guard isUnlocked(key) else { return }
+                    await self.dropHold(of: key)
+                    guard let lease = try await self.tryAcquire(cache.box(key), from: locks, in: cache) else { return }
+                    self.keep(try await self.hold(with: lease, from: locks, isWanted: false), of: key)
+                    self.leaveKey(key)
+                }
+            }
+        }
+    }
+
+    private func keep(_ hold: KeyHold, of key: Key) {
+        if let rank = hold.rank { self.versions.note(rank: rank) }
+        self.state.withLock { $0.holds[key] = hold }
+        self.hurryOnRequest(key, events: hold.lease.events)
+    }
+
+    private func dropHold(of key: Key) async {
+        await self.state.withLock { $0.holds.removeValue(forKey: key) }?.lease.release()
     }
 
     /// Ends the use of a key by a caller; its lock stays as long as a change needs it.
@@ -80,15 +108,18 @@ extension WriteBehind {
 
     /// Releases the locks of those keys that have no change left, and wakes all who wait for the source.
     func releaseIdleHolds(of keys: [Key]) {
-        let (idle, observers) = self.state.withLock { state in
-            let idle = keys.compactMap { key in
+        let idle = self.state.withLock { state in
+            keys.compactMap { key in
                 state.holds[key]?.isInUse == false && !state.isAhead(in: key)
                     ? state.holds.removeValue(forKey: key) : nil
             }
-            return (idle, exchange(&state.observers, with: []))
         }
         for hold in idle { self.service.tasks.add { await hold.lease.release() } }
-        for observer in observers { observer.wake(.signal) }
+        self.wakeObservers()
+    }
+
+    func wakeObservers() {
+        for observer in self.state.withLock({ exchange(&$0.observers, with: []) }) { observer.wake(.signal) }
     }
 
     /// Releases all locks at the end of the service; the versions in the journal keep later changes in front.
@@ -97,48 +128,7 @@ extension WriteBehind {
         await withDiscardingTaskGroup { group in
             for hold in holds.values { group.addTask { await hold.lease.release() } }
         }
-        self.releaseIdleHolds(of: [])
-    }
-
-    // MARK: - Reading
-
-    /// Returns the last change of a key if only a journal has it, for a read that must not miss one.
-    ///
-    /// Where that cannot be told, it waits until the source has the change.
-    ///
-    /// - Throws: ``CacheError`` with code ``CacheError/Code/conflict``, or `CancellationError`.
-    func lastChange(of key: BoxedKey, in cache: Cache<Key, Value>, until deadline: Int64) async throws -> BoxedContent?
-    {
-        let own: Key = key.unboxed()
-        let hold = self.state.withLock { $0.holds[own] }.flatMap { $0.isValid ? $0 : nil }
-        guard hold?.hasChange != true, let locks = cache.writeLocks(for: cache.options, isRequired: hold != nil) else {
-            return cache.queuedWrite(of: key)
-        }
-        do {
-            if hold == nil, try await !locks.status(of: Resource(writeOf: key.name, in: self.name)).holders.isEmpty {
-                if let written = await self.writtenEntry(of: key, in: cache) { return written }
-                // Another task of this process may have got the lock meanwhile.
-                if self.state.withLock({ $0.holds[own]?.hasChange == true }) { return cache.queuedWrite(of: key) }
-                await (try self.acquire(key, from: locks, in: cache, until: deadline)).lease.release()
-            }
-        } catch is LockError {
-            return cache.queuedWrite(of: key)
-        }
-        // A change without a lock, as after a restart, may be older than that of another process. The source knows.
-        self.hurry(own)
-        try await self.awaitSource(until: deadline) { $0.isAhead(in: own) && $0.holds[own]?.hasChange != true }
-        return cache.queuedWrite(of: key)
-    }
-
-    /// Returns the fresh entry of a key in the tier, unless a load has stored it, which may have overtaken a change.
-    private func writtenEntry(of key: BoxedKey, in cache: Cache<Key, Value>) async -> BoxedContent? {
-        guard let tierClient = cache.tierClient else { return nil }
-        let lookups = try? await cache.fetch([key], from: tierClient, options: cache.options, level: .confirmed) { _ in
-            []
-        }
-        guard case .found(let found)? = lookups?.first, found.freshness == .fresh, found.metadata.loadTime == 0
-        else { return nil }
-        return found.content
+        self.wakeObservers()
     }
 
     // MARK: - Waiting
@@ -146,33 +136,46 @@ extension WriteBehind {
     /// Waits for the lock of a key, and asks each holder to release it.
     ///
     /// - Throws: `LockError`, ``CacheError`` with code ``CacheError/Code/conflict``, or `CancellationError`.
-    private func acquire(_ key: BoxedKey, from locks: GuardedLocks, in cache: Cache<Key, Value>, until deadline: Int64)
+    func acquire(_ key: BoxedKey, from locks: GuardedLocks, in cache: Cache<Key, Value>, until deadline: Int64)
         async throws -> KeyHold
     {
-        let resource = Resource(writeOf: key.name, in: self.name)
-        let options = cache.tierClient?.lockOptions(label: TierClient.writeLabel) ?? LockOptions()
-        // The lock outlasts any scope of the caller.
-        let (lease, isWanted) = try await HeldLocks.outside { () -> (Lease, Bool) in
-            if let lease = try await self.service.beginningWrites.run({
-                try await locks.tryAcquire(resource, options: options)
-            }) {
-                return (lease, false)
-            }
-            while cache.now < deadline {
-                try await locks.revoke(resource)
-                var options = options
-                options.waitLimit = min(Self.requestInterval, .nanoseconds(max(1, deadline - cache.now)))
-                do { return (try await locks.wait(for: resource, options: options), true) } catch let error as LockError
-                    where error.code == .timeout
-                {
-                    continue
-                }
-            }
-            throw CacheError(
-                .conflict,
-                "another process has a change of this key of \(self.name), and cannot write it now"
-            )
+        if let lease = try await self.tryAcquire(key, from: locks, in: cache) {
+            return try await self.hold(with: lease, from: locks, isWanted: false)
         }
+        let resource = Resource(writeOf: key.name, in: self.name)
+        while cache.now < deadline {
+            try await locks.revoke(resource)
+            var options = Self.lockOptions(in: cache)
+            options.waitLimit = min(Self.requestInterval, .nanoseconds(max(1, deadline - cache.now)))
+            do {
+                let lease = try await HeldLocks.outside { try await locks.wait(for: resource, options: options) }
+                return try await self.hold(with: lease, from: locks, isWanted: true)
+            } catch let error as LockError where error.code == .timeout {
+                continue
+            }
+        }
+        throw CacheError(.conflict, "another process has a change of this key of \(self.name), and cannot write it now")
+    }
+
+    private func tryAcquire(_ key: BoxedKey, from locks: GuardedLocks, in cache: Cache<Key, Value>) async throws
+        -> Lease?
+    {
+        // The lock outlasts any scope of the caller.
+        try await HeldLocks.outside {
+            try await self.service.beginningWrites.run {
+                try await locks.tryAcquire(
+                    Resource(writeOf: key.name, in: self.name),
+                    options: Self.lockOptions(in: cache)
+                )
+            }
+        }
+    }
+
+    private static func lockOptions(in cache: Cache<Key, Value>) -> LockOptions {
+        cache.tierClient?.lockOptions(label: TierClient.writeLabel) ?? LockOptions()
+    }
+
+    private func hold(with lease: Lease, from locks: GuardedLocks, isWanted: Bool) async throws -> KeyHold {
         do {
             return KeyHold(lease: lease, rank: try await locks.rank(of: lease), isWanted: isWanted)
         } catch {
@@ -182,7 +185,7 @@ extension WriteBehind {
     }
 
     /// Waits while a condition holds and the source works, until a time.
-    private func awaitSource(until deadline: Int64, while condition: (State) -> Bool) async throws {
+    func awaitSource(until deadline: Int64, while condition: (State) -> Bool) async throws {
         while self.service.clock.now < deadline {
             let progress = self.state.withLock { state -> Wakeup? in
                 guard state.sourceError == nil, condition(state) else { return nil }
@@ -205,21 +208,17 @@ extension WriteBehind {
         }
     }
 
-    private func hurry(_ key: Key) {
+    func hurry(_ key: Key) {
         self.state.withLock { $0.queue.hurry(key) }
         self.wake.wake(.signal)
     }
 }
 
 extension WriteBehind.State {
-    /// Whether the source lacks a change of a key, or the tier has not been asked to drop other values yet.
-    fileprivate func isAhead(in key: Key) -> Bool {
-        self.queue.pending(key) != nil || self.ended[key]?.isRepeated == false
-    }
-}
+    func validHold(of key: Key) -> KeyHold? { self.holds[key].flatMap { $0.isValid ? $0 : nil } }
 
-extension Cache {
-    func lastJournalledChange(of key: BoxedKey, until deadline: Int64) async throws -> BoxedContent? {
-        try await self.source?.journalled?.lastChange(of: key, in: self, until: deadline)
+    /// Whether the source lacks a change of a key, or the tier has not been asked to drop other values yet.
+    func isAhead(in key: Key) -> Bool {
+        self.queue.pending(key) != nil || self.ended[key]?.isRepeated == false
     }
 }

@@ -19,6 +19,12 @@ extension WriteBehind {
     /// How often a caller that is past its time checks whether the source fails.
     private static var overtime: Duration { .seconds(1) }
 
+    /// Throws the error of the source if that fails, and a call has used up its time in the wait for its key.
+    func checkTimeLeft(ofCallAt start: Int64) throws {
+        guard self.service.clock.now >= start.after(self.options.attemptTimeout) else { return }
+        if let error = self.state.withLock({ $0.sourceError }) { throw error }
+    }
+
     /// Has a change written with others, and waits for that.
     ///
     /// Calls for one key must not overlap.

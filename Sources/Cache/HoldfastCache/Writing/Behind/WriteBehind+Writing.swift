@@ -14,6 +14,7 @@ extension WriteBehind {
         self.state.withLock { $0.forget = forget }
         let restored: [Key]
         do {
+            defer { self.wakeObservers() }
             restored = try await self.start()
         } catch {
             let waiting = self.state.withLock { state in
@@ -25,7 +26,7 @@ extension WriteBehind {
             throw error
         }
         await withDiscardingTaskGroup { group in
-            group.addTask { await self.forget(restored) }
+            group.addTask { await self.resume(restored) }
             group.addTask { await self.keepFinalizing() }
             // A change that finds the lock store down later on needs its time.
             if self.journal != nil { group.addTask { await self.versions.readClock() } }
@@ -65,7 +66,7 @@ extension WriteBehind {
 
     /// Queues the changes of the journal that have become readable.
     ///
-    /// - Returns: Their keys, whose old values may have been loaded meanwhile.
+    /// - Returns: Their keys, for ``resume(_:)``.
     func restore() -> [Key] {
         let now = self.service.clock.now
         let keys = self.journal?.read { change, isParked in
@@ -76,6 +77,14 @@ extension WriteBehind {
         self.removeFromMemory(keys ?? [])
         self.wake.wake(.signal)
         return keys ?? []
+    }
+
+    /// Locks the keys of restored changes, and removes the entries of dead letters.
+    ///
+    /// The other entries stay, because they may be all that other processes know of the changes.
+    func resume(_ restored: [Key]) async {
+        self.holdQueuedKeys(restored)
+        await self.forget(self.state.withLock { state in restored.filter { state.queue.letters[$0] != nil } })
     }
 
     /// Writes queued changes without waiting for more, and accepts no new ones.
@@ -202,6 +211,10 @@ extension WriteBehind {
             }
             let reasons = await self.service.timers.wait(for: end, until: deadline)
             if !reasons.contains(.finished) { group.cancelAll() }
+            if reasons == .timer, self.journal == nil {
+                // The callers must not wait for a writer that ignores its cancellation.
+                self.state.withLock { $0.sourceError = self.timeout(after: nil) }
+            }
             // The call may still be writing, so its keys are blocked until it has ended.
             return (await group.next() ?? .success(()), reasons.contains(.timer) && !reasons.contains(.finished))
         }
@@ -211,15 +224,13 @@ extension WriteBehind {
             let failures = partial.failures.filter { keys.contains($0.key) }.mapValues(self.failure)
             if !failures.isEmpty { return .partial(failures) }
         }
-        if isLate {
-            let error = CacheError(
-                .deadline,
-                "a writer of \(self.name) did not end within \(limit.brief)",
-                underlying: error
-            )
-            return .failed(Queue.Failure(error: error))
-        }
+        if isLate { return .failed(Queue.Failure(error: self.timeout(after: error))) }
         return Task.isCancelled ? .interrupted : .failed(self.failure(error))
+    }
+
+    private func timeout(after error: (any Error)?) -> CacheError {
+        let message = "a writer of \(self.name) did not end within \(self.options.attemptTimeout.brief)"
+        return CacheError(.deadline, message, underlying: error)
     }
 
     private func failure(_ error: any Error) -> Queue.Failure {

@@ -84,6 +84,21 @@ struct BatchedWriteTests {
         }
     }
 
+    @Test(arguments: [false, true])
+    func `all callers of one key fail at the same time`(hangs: Bool) throws {
+        try self.play { written in
+            let gate = Gate()
+            if hangs { written.source.wait(at: gate) } else { written.source.fail { _ in Failure() } }
+            let calls = (0..<100).map { number in
+                Task.simulated { try await written.cache.writeToSource("\(number)", for: "a") }
+            }
+            for call in calls { await #expect(throws: (any Error).self) { try await call.value } }
+            #expect(written.clock.elapsed < .seconds(35))
+            gate.open()
+            try await written.clock.settle()
+        }
+    }
+
     @Test func `a refused change fails only its own caller`() throws {
         try self.play { written in
             written.source.fail { $0.contains { $0.value == "bad" } ? PermanentWriteFailure("refused") : nil }

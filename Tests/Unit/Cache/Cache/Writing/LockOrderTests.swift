@@ -4,6 +4,7 @@ import Holdfast
 import HoldfastCore
 import HoldfastTestSupport
 import HoldfastTesting
+import Synchronization
 import Testing
 
 @testable import HoldfastCache
@@ -150,6 +151,49 @@ struct LockOrderTests {
             #expect(scene.shared.clock.elapsed <= .seconds(7))
             scene.first.store.setCutOff(false)
             #expect(try await scene.readUnderLock(scene.first) == "102")
+        }
+    }
+
+    @Test func `a writer that has lost its lock leaves no older value in the cache`() throws {
+        try self.play(.journalled) { scene in
+            scene.shared.tier.fault = .delay(.milliseconds(100))
+            let write = Task.simulated { try await scene.first.cache.writeToSource("old", for: "a") }
+            try await scene.pass(0.05)
+            _ = try await scene.second.locks.forceRelease("cache-write/test/a")
+            // The holder learns of the loss.
+            try? await scene.first.cache.memory.source?.behind?.state.withLock { $0.holds["a"]?.lease }?.renew()
+            try await write.value
+            scene.shared.tier.fault = .none
+            let found = try await scene.second.cache.get("a")
+            #expect(found == nil)
+        }
+    }
+
+    @Test(arguments: [false, true])
+    func `a restart during an outage loses no update`(losesEntry: Bool) throws {
+        try simulate { clock in
+            let scene = try Scene(.journalled, clock: clock)
+            let journal = PaperJournal()
+            func restarted() throws -> Node {
+                try Node(scene.shared, hasBus: false, hasLocks: true) {
+                    $0.writing = .behind(scene.source, journal: journal)
+                }
+            }
+            scene.source.fail { _ in Failure() }
+            let (before, after) = (try restarted(), try restarted())
+            try await before.run { try await scene.loading(before).update("a", Self.raised) }
+            if losesEntry { scene.shared.tier.evict("a", in: "test") }
+            try await scene.pass(6)
+            try await scene.second.run {
+                try await after.run {
+                    try await scene.pass(2)
+                    let read = try? await scene.readUnderLock(scene.second)
+                    #expect(read == (losesEntry ? nil : "101"))
+                    scene.source.fail(nil)
+                    try await scene.pass(31)
+                    #expect(try await scene.loading(scene.second).update("a", Self.raised) == "102")
+                }
+            }
         }
     }
 

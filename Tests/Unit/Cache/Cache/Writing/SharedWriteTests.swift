@@ -151,7 +151,11 @@ struct SharedWriteBehindTests {
             try await writer.run {
                 try await writer.cache.writeToSource("new", for: "a")
                 try await scene.reader.cache.remove("a")
-                #expect(try await scene.read() == "old")
+                _ = try await scene.reader.cache.value(for: "a") {
+                    // As on a real clock, the entry shows that a load has made it.
+                    try await scene.pass(0.001)
+                    return "old"
+                }
                 scene.source.fail { _ in
                     scene.source.put("new", for: "a")
                     return Failure()
@@ -293,6 +297,7 @@ struct SourceWriteTests {
         #expect(versions.version(ofRank: rank) == rank)
         clock.advance(by: .seconds(2))
         #expect(versions.next(from: rank) == rank + 1)
+        #expect(versions.leastTimeOfStore == rank + 1_998_000)
         #expect(versions.next() == rank + 2_000_000)
         #expect(versions.next() == rank + 2_000_001)
     }
