@@ -91,15 +91,20 @@ struct KeyRead: Sendable {
     }
 
     private func readAtLevel() async throws -> BoxedContent {
-        var first = ConsistentRead(
-            of: self.cache,
-            options: self.options,
-            isUnderLock: self.isUnderLock || self.cache.isReadUnderLock
-        )
-        if let check = PartCheck(self.cache, level: first.requirement.level) {
+        let isUnderLock = self.isUnderLock || self.cache.isReadUnderLock
+        guard !isUnderLock, self.options.consistency == .memory else {
+            return try await self.readStrictly(isUnderLock: isUnderLock)
+        }
+        if let check = PartCheck(self.cache, level: .memory) {
             try await check.run(for: [self.key], options: self.options)
         }
-        guard first.requirement.isStrict else { return try await self.readOrLoad() }
+        return try await self.readOrLoad()
+    }
+
+    /// Not inlined, because other reads would allocate its frame too.
+    @inline(never)
+    private func readStrictly(isUnderLock: Bool) async throws -> BoxedContent {
+        var first = ConsistentRead(of: self.cache, options: self.options, isUnderLock: isUnderLock)
         first.function = self.function
         if let content = try await first.begin([self.key], tags: { _ in self.ownTags })[self.key] { return content }
         var read = self
