@@ -240,6 +240,7 @@ struct JudgeTests {
     mutating func orderlyDay() {
         self.incident(.store(restartsSource: false), during: 100...101)
         self.history.repeatedRuns = ["shop/upload": [100]]
+        self.history.interruptedRuns = ["shop/upload": [100]]
         self.history.warn(at: 105)
         self.history.alerts = [("calls fail", 150)]
         #expect(self.broken == [])
