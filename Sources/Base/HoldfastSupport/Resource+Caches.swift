@@ -18,6 +18,9 @@ extension Resource {
         self.init(escaping: "\(Self.writePrefix)\(namespace)/\(key)")
     }
 
+    /// The lock that processes share while the tier may have older values than their journals.
+    package init(staleTierOf namespace: String) { self.init(escaping: "cache-stale/\(namespace)") }
+
     /// The name of the cache and the key, split at their slashes; `nil` unless this is a lock of a cache.
     package var cachePath: [String]? {
         guard self.name.utf8.starts(with: Self.loadPrefix.utf8) || self.name.utf8.starts(with: Self.writePrefix.utf8)

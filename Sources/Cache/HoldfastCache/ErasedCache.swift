@@ -38,6 +38,8 @@ protocol ErasedCache: DependentCache {
     func queuedWrite(of key: BoxedKey) -> BoxedContent?
     /// Returns a change of a key that is in a journal, or waits until none is ahead of the source; see ``WriteBehind``.
     func lastJournalledChange(of key: BoxedKey, until deadline: Int64) async throws -> BoxedContent?
+    /// Whether the tier has missed a change in the journal of a process.
+    func isTierBehindJournals() async throws -> Bool
     /// Notes that a loader has given an entry tags.
     func noteLoaderWithTags()
     /// Applies an invalidation to memory and to dependent caches; its generation is `UInt64.max` if that is not known.

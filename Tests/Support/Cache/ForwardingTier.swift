@@ -10,6 +10,8 @@ package struct ForwardingTier: CacheTier {
     package var beforeWrite: @Sendable (String) async throws -> Void = { _ in }
     /// Runs after each write, with its namespace. If it throws, the reply is lost.
     package var afterWrite: @Sendable (String) async throws -> Void = { _ in }
+    /// Runs before each removal.
+    package var beforeRemoval: @Sendable () async throws -> Void = {}
     /// Runs before each invalidation.
     package var beforeInvalidation: @Sendable () async throws -> Void = {}
     private let inner: any CacheTier
@@ -38,7 +40,8 @@ package struct ForwardingTier: CacheTier {
     }
 
     package func remove(_ keys: [String], in namespace: String, keepFor: Duration) async throws -> [UInt64] {
-        try await self.inner.remove(keys, in: namespace, keepFor: keepFor)
+        try await self.beforeRemoval()
+        return try await self.inner.remove(keys, in: namespace, keepFor: keepFor)
     }
 
     package func invalidate(_ scope: InvalidationScope, in namespace: String, keepFor: Duration) async throws -> UInt64

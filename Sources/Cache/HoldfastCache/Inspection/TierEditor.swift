@@ -222,9 +222,16 @@ package struct TierEditor: Sendable {
     @discardableResult
     package func remove(_ keys: [String]) async throws -> [UInt64] {
         // A write to the source may be under way, whose hold-off has to outlast the removal.
-        self.route.keepHoldOff(try? await self.holdOffs(of: keys).compactMap(\.self).max())
-        defer { self.route.keepHoldOff(nil) }
-        let versions = try await self.make { try await $0.remove(keys.map(self.inspector.box)) }
+        let holdOffs = try await self.holdOffs(of: keys)
+        var versions = keys.map { _ in UInt64.zero }
+        for indices in Dictionary(grouping: keys.indices, by: { holdOffs[$0] != nil }).values {
+            let removed = try await self.make { change in
+                var change = change
+                change.holdOff = indices.compactMap { holdOffs[$0] }.max().map(HoldOff.init(lasting:))
+                return try await change.remove(indices.map { self.inspector.box(keys[$0]) })
+            }
+            for (index, version) in zip(indices, removed) { versions[index] = version }
+        }
         try await self.tell()
         return versions
     }
@@ -347,7 +354,6 @@ package struct TierEditor: Sendable {
         let namespace: String
         let names: HiddenNames?
         private let tier: any CacheTier
-        private let keptHoldOff = Mutex<HoldOff?>(nil)
 
         init(_ cache: TierInspector, origin: UInt64) {
             (self.tier, self.namespace) = (cache.tier, cache.namespace)
@@ -355,13 +361,6 @@ package struct TierEditor: Sendable {
             var outbox = BusOutbox(origin: origin, hasFallback: cache.tier.traits.hasFallback)
             outbox.keyspace = cache.tier.keyspace
             self.outbox = Mutex(outbox)
-        }
-
-        var holdOff: HoldOff? { self.keptHoldOff.withLock { $0 } }
-
-        /// Makes removals begin a hold-off of a length; `nil` for none.
-        func keepHoldOff(_ duration: Duration?) {
-            self.keptHoldOff.withLock { $0 = duration.map { HoldOff(loadLease: $0 / 4, codec: 0) } }
         }
 
         func send<Answer: Sendable>(_ kind: TierCall, call: @escaping TierCall.Body<Answer>) async throws -> Answer {

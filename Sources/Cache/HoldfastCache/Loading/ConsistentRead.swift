@@ -13,7 +13,8 @@ import HoldfastCore
 /// The other keys continue as a ``KeyRead``, which joins only loads that the ``Requirement`` accepts.
 ///
 /// A lock can pass to its next holder faster than a message, so a read under a lock is at least `confirmed`. It goes on
-/// at the level `source` where the tier cannot vouch for a value: during its outage, and during a ``HoldOff``.
+/// at the level `source` where the tier cannot vouch for a value: during its outage, during a ``HoldOff``, and while
+/// it has missed a change in a journal.
 struct ConsistentRead {
     let cache: any ErasedCache
     let options: CacheOptions
@@ -72,7 +73,13 @@ struct ConsistentRead {
         defer { for key in known.keys { cache.countMiss(of: key) } }
         // A key that is too long for the tier has no entry there.
         let keys = keys.filter { $0.name.utf8.count <= CacheLimits.maximumKey }
-        if cache.writesBehind { known = try await self.journalledChanges(of: keys) }
+        if cache.writesBehind {
+            known = try await self.journalledChanges(of: keys)
+            if known.count < keys.count, try await cache.isTierBehindJournals() {
+                self.requirement = cache.requirement(.source)
+                return
+            }
+        }
         let asked = keys.filter { known[$0] == nil }
         let lookups = try await cache.fetch(
             asked,
@@ -92,7 +99,8 @@ struct ConsistentRead {
     }
 
     private func journalledChanges(of keys: [BoxedKey]) async throws -> [BoxedKey: BoxedContent] {
-        let (cache, deadline) = (self.cache, self.cache.now.after(self.options.hardTimeout))
+        let cache = self.cache
+        let deadline = cache.now.after(self.options.hardTimeout)
         var changes: [BoxedKey: BoxedContent] = [:]
         for batch in keys.batches {
             try await withThrowingTaskGroup(of: (BoxedKey, BoxedContent?).self) { group in

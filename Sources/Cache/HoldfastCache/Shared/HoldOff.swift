@@ -54,6 +54,11 @@ struct HoldOff: Sendable {
     }
 }
 
+extension HoldOff {
+    /// The hold-off of an operator's removal, which knows nothing of the cache.
+    init(lasting duration: Duration) { self.init(loadLease: duration / 4, codec: 0) }
+}
+
 extension KeyState {
     /// The hold-off of the next entry of the key; `nil` if the key had none when it was read.
     func holdOff(at now: Int64) -> Duration? {

@@ -59,6 +59,8 @@ struct TierChange: Sendable {
     var onFailure = FailurePolicy.remove
     /// Whether the other processes get a message.
     var isAnnounced = true
+    /// The hold-off that removals begin, if it is not that of the route.
+    var holdOff: HoldOff?
     /// The memory that follows the change; `nil` for operators and the recovery.
     let cache: (any ErasedCache)?
     /// The invalidation generation of this process before the change.
@@ -162,7 +164,9 @@ struct TierChange: Sendable {
     /// - Returns: The versions of the tombstones.
     private func sendRemoval(of names: [String]) async throws -> [UInt64] {
         do {
-            if let holdOff = self.route.holdOff { return try await holdOff.remove(names, on: self.route) }
+            if let holdOff = self.holdOff ?? self.route.holdOff {
+                return try await holdOff.remove(names, on: self.route)
+            }
         } catch let error as CacheError where error.unconfirmed == nil {
             // Some tiers report being full as an outage. Only the recovery has the time for a second call then.
             guard error.code == .tierRefused || self.cache == nil else { throw error }

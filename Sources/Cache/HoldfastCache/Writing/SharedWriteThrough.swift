@@ -252,7 +252,7 @@ final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Senda
     /// The number from which the version of the change is made; `nil` without a lock that outlasts the process.
     var rank: UInt64? { self.state.withLock { $0.rank } }
 
-    var hasLostLock: Bool { self.state.withLock { $0.lease }.map { (try? $0.checkValid()) == nil } ?? false }
+    var hasLostLock: Bool { self.state.withLock { $0.lease }?.isValid == false }
 
     private var isLockBusy: Bool { self.state.withLock { $0.lock == .busy } }
 

@@ -169,7 +169,14 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Removes the key from the cache of all processes.
     func forgetKey() async {
         guard let shared = self.shared else { return self.cache.remove(self.key) }
-        await self.endInTier { try await shared.remove(self.key) }
+        await self.endInTier {
+            do {
+                try await shared.remove(self.key)
+            } catch {
+                await self.source.journalled?.noteStaleEntries(of: [self.key])
+                throw error
+            }
+        }
     }
 
     /// Takes a last step in the tier and reports its error.

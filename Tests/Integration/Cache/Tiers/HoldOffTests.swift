@@ -63,7 +63,9 @@ struct HoldOffTests {
                 case .purge:
                     var purge = TierPurge(of: inspector, below: try await editor.invalidate(.all))
                     while !purge.isDone { try await purge.step() }
-                case .remove: try await editor.remove(["k"])
+                case .remove:
+                    try await editor.remove(["other", "k"])
+                    #expect(try await tier.read(["other"], in: name).entries[0].holdOff == nil)
                 case .set: _ = try await editor.write([TierEditor.Draft(key: "k", value: Array(#""set""#.utf8))])
                 }
                 #expect(try await tier.read(["k"], in: name).entries[0].holdOff ?? .zero > .seconds(2000))

@@ -70,6 +70,7 @@ extension WriteBehind {
             for batch in Array(self.state.withLock { $0.ended }).batches {
                 if await !self.reconcile(Array(batch)) { isDone = false }
             }
+            if await !self.removeStaleEntries() { isDone = false }
             try await self.journal?.flush()
             return isDone
         }
@@ -90,6 +91,7 @@ extension WriteBehind {
             return isDone
         } catch {
             isReconciled = false
+            await self.noteStaleEntries(of: changes.map(\.key))
         }
         // The cache reports a removal that fails, repeats it, and does not read the old entry meanwhile.
         if !isReconciled { await self.forget(changes.filter { !$0.value.isRepeated }.map(\.key)) }
@@ -176,6 +178,7 @@ extension WriteBehind {
                 let isNeeded = state.queue.pending(key) != nil || state.ended[key] != nil
                 let isOrdered = !needsHold || state.validHold(of: key) != nil
                 state.entryVersions[key] = isNeeded && isOrdered ? version : nil
+                state.staleKeys.remove(key)
             }
         }
     }

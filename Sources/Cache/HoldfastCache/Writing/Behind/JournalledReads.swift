@@ -23,7 +23,7 @@ extension WriteBehind {
         }
         do {
             if hold == nil, try await !locks.status(of: Resource(writeOf: key.name, in: self.name)).holders.isEmpty {
-                if let written = await self.writtenEntry(of: key, in: cache) { return written }
+                if let written = try await self.writtenEntry(of: key, in: cache) { return written }
                 // This process may have got the lock meanwhile.
                 if self.state.withLock({ $0.validHold(of: own) == nil }) {
                     try await self.acquire(key, from: locks, in: cache, until: deadline).lease.release()
@@ -36,13 +36,13 @@ extension WriteBehind {
         self.hurry(own)
         try await self.awaitSource(until: deadline) { $0.isAhead(in: own) && !hasLastChange($0) }
         let isInDoubt = self.state.withLock { $0.isAhead(in: own) && !hasLastChange($0) }
-        if isInDoubt, let written = await self.writtenEntry(of: key, in: cache) { return written }
+        if isInDoubt, let written = try await self.writtenEntry(of: key, in: cache) { return written }
         return cache.queuedWrite(of: key)
     }
 
     /// Returns the fresh entry of a key in the tier, unless a load has stored it, which may have overtaken a change.
-    private func writtenEntry(of key: BoxedKey, in cache: Cache<Key, Value>) async -> BoxedContent? {
-        guard let tierClient = cache.tierClient else { return nil }
+    private func writtenEntry(of key: BoxedKey, in cache: Cache<Key, Value>) async throws -> BoxedContent? {
+        guard let tierClient = cache.tierClient, try await !self.isTierStale() else { return nil }
         let options = cache.options
         let lookups = try? await cache.fetch([key], from: tierClient, options: options, level: .confirmed) { _ in [] }
         guard case .found(let found)? = lookups?.first, found.isFreshAndWritten else { return nil }

@@ -17,13 +17,13 @@ struct KeyHold: Sendable {
     /// Whether a change was added under this lock, which is then the last one of all processes.
     var hasChange = false
 
-    var isValid: Bool { (try? self.lease.checkValid()) != nil }
+    var isValid: Bool { self.lease.isValid }
 }
 
 // The order of journalled changes among processes.
 //
 // A process holds the write lock of a key from its first change until the source has the last one, and the tier has no
-// other value. So a free lock says that no living process has a newer value than the source. Whoever needs a key that is
+// other value or is marked as stale (`StaleTier.swift`). So a free lock says that no living process has a newer value than the source. Whoever needs a key that is
 // held asks for its release, and the holder then writes its change without waiting for more.
 extension WriteBehind {
     /// After how long a waiter asks again, because the lock may have passed to another holder.
@@ -79,12 +79,18 @@ extension WriteBehind {
         }
         for key in keys where isUnlocked(key) {
             self.service.tasks.add {
-                try? await cache.source?.turns.withLock(for: [key]) {
-                    guard isUnlocked(key) else { return }
-                    await self.dropHold(of: key)
-                    guard let lease = try await self.tryAcquire(cache.box(key), from: locks, in: cache) else { return }
-                    self.keep(try await self.hold(with: lease, from: locks, isWanted: false), of: key)
-                    self.leaveKey(key)
+                do {
+                    try await cache.source?.turns.withLock(for: [key]) {
+                        guard isUnlocked(key) else { return }
+                        await self.dropHold(of: key)
+                        guard let lease = try await self.tryAcquire(cache.box(key), from: locks, in: cache) else {
+                            return
+                        }
+                        self.keep(try await self.hold(with: lease, from: locks, isWanted: false), of: key)
+                        self.leaveKey(key)
+                    }
+                } catch {
+                    if !Task.isCancelled { cache.countWriteWithoutLock(error) }
                 }
             }
         }
@@ -124,9 +130,11 @@ extension WriteBehind {
 
     /// Releases all locks at the end of the service; the versions in the journal keep later changes in front.
     func releaseAllHolds() async {
-        let holds = self.state.withLock { exchange(&$0.holds, with: [:]) }
+        let leases = self.state.withLock { state in
+            exchange(&state.holds, with: [:]).values.map(\.lease) + [state.staleTierLease.take()].compactMap(\.self)
+        }
         await withDiscardingTaskGroup { group in
-            for hold in holds.values { group.addTask { await hold.lease.release() } }
+            for lease in leases { group.addTask { await lease.release() } }
         }
         self.wakeObservers()
     }
@@ -171,7 +179,7 @@ extension WriteBehind {
         }
     }
 
-    private static func lockOptions(in cache: Cache<Key, Value>) -> LockOptions {
+    static func lockOptions(in cache: Cache<Key, Value>) -> LockOptions {
         cache.tierClient?.lockOptions(label: TierClient.writeLabel) ?? LockOptions()
     }
 
@@ -212,6 +220,10 @@ extension WriteBehind {
         self.state.withLock { $0.queue.hurry(key) }
         self.wake.wake(.signal)
     }
+}
+
+extension Lease {
+    var isValid: Bool { (try? self.checkValid()) != nil }
 }
 
 extension WriteBehind.State {

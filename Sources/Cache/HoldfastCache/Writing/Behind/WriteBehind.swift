@@ -51,6 +51,10 @@ final class WriteBehind<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         var finalizations: (requested: UInt64, done: UInt64) = (0, 0)
         /// The versions of the entries that this process has written to the tier for queued changes.
         var entryVersions: [Key: UInt64] = [:]
+        /// The keys whose entries in the tier could be neither replaced nor removed.
+        var staleKeys: Set<Key> = []
+        /// The lock that tells other processes of such keys.
+        var staleTierLease: Lease?
         /// The keys whose queued changes were read.
         var readKeys: Set<Key> = []
         /// Removes keys from the cache of all processes.
@@ -93,6 +97,8 @@ final class WriteBehind<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let finalizationLock = KeyedLock<Int>()
     /// Keeps the finalization of a key apart from the write of a later change to the tier, which it would remove.
     let entryLocks = KeyedLock<Key>()
+    /// Allows one change of ``State/staleTierLease`` at a time.
+    let staleTierTurn = KeyedLock<Int>()
 
     init(
         _ name: String,

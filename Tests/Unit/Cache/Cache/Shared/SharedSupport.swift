@@ -42,6 +42,7 @@ final class Node: Sendable {
 
     init(
         _ shared: Shared,
+        tier: (any CacheTier)? = nil,
         hasBus: Bool,
         hasLocks: Bool,
         _ configure: (inout CacheConfiguration<String, String>) -> Void
@@ -49,7 +50,7 @@ final class Node: Sendable {
         self.store = shared.server.connect()
         self.locks = try LockService(store: self.store, clock: shared.clock)
         self.caches = try CacheService(
-            tier: shared.tier,
+            tier: tier ?? shared.tier,
             bus: hasBus ? shared.bus : nil,
             locks: hasLocks ? self.locks : nil,
             observer: self.log,

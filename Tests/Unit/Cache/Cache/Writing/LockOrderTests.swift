@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import CacheTestSupport
 import Holdfast
 import HoldfastCore
 import HoldfastTestSupport
@@ -23,17 +24,39 @@ struct LockOrderTests {
         }
     }
 
+    private final class Link: Sendable {
+        let isCut = Mutex(false)
+
+        func tier(to inner: any CacheTier) -> any CacheTier {
+            @Sendable func check() throws {
+                if self.isCut.withLock({ $0 }) { throw CacheError(.tierUnavailable, "the link is cut") }
+            }
+            var tier = ForwardingTier(inner: inner)
+            tier.beforeRead = check
+            tier.beforeRemoval = check
+            tier.beforeWrite = { _ in try check() }
+            return tier
+        }
+    }
+
     /// Two processes that get no messages of each other.
     private struct Scene: Sendable {
         let shared: Shared
         let source = Source()
+        /// The link from the first process to the tier.
+        let link = Link()
         let first: Node
         let second: Node
 
         init(_ mode: Mode, clock: ManualClock) throws {
             let source = self.source
             self.shared = Shared(clock: clock)
-            self.first = try Node(self.shared, hasBus: false, hasLocks: true) { $0.writing = mode.writing(source) }
+            self.first = try Node(
+                self.shared,
+                tier: self.link.tier(to: self.shared.tier),
+                hasBus: false,
+                hasLocks: true
+            ) { $0.writing = mode.writing(source) }
             self.second = try Node(self.shared, hasBus: false, hasLocks: true) { $0.writing = mode.writing(source) }
             source.put("100", for: "a")
         }
@@ -143,6 +166,46 @@ struct LockOrderTests {
         }
     }
 
+    @Test(arguments: [0.0, 301])
+    func `a change that has missed the tier is read and updated, and then the tier counts again`(pause: Double) throws {
+        try self.play(.journalled) { scene in
+            try await scene.first.cache.writeToSource("101", for: "a")
+            scene.link.isCut.withLock { $0 = true }
+            try await scene.first.cache.writeToSource("102", for: "a")
+            try await scene.pass(pause)
+            #expect(try await scene.readUnderLock(scene.second) == "102")
+            try await scene.first.cache.writeToSource("200", for: "a")
+            #expect(try await scene.loading(scene.second).update("a", Self.raised) == "201")
+            scene.link.isCut.withLock { $0 = false }
+            try await scene.pass(301)
+            #expect(try await scene.second.locks.holders(of: "cache-stale/test").isEmpty)
+            #expect(try await scene.readUnderLock(scene.second) == "201")
+            scene.source.put("not to be loaded", for: "a")
+            #expect(try await scene.readUnderLock(scene.second) == "201")
+        }
+    }
+
+    @Test func `an old value that was loaded while a change waited is not read when its removal fails`() throws {
+        try self.play(.journalled) { scene in
+            try await scene.first.cache.writeToSource("101", for: "a")
+            scene.shared.tier.evict("a", in: "test")
+            #expect(try await scene.loading(scene.second).value(for: "a") == "100")
+            scene.link.isCut.withLock { $0 = true }
+            #expect(try await scene.readUnderLock(scene.second) == "101")
+        }
+    }
+
+    @Test func `a change that neither the tier nor the source has fails a read under a lock`() throws {
+        try self.play(.journalled) { scene in
+            try await scene.first.cache.writeToSource("101", for: "a")
+            scene.link.isCut.withLock { $0 = true }
+            scene.source.fail { _ in Failure() }
+            try await scene.first.cache.writeToSource("102", for: "a")
+            let error = await #expect(throws: CacheError.self) { try await scene.readUnderLock(scene.second) }
+            #expect(error?.code == .conflict)
+        }
+    }
+
     @Test func `a writer that is cut off blocks its key for one lease`() throws {
         try self.play(.journalled) { scene in
             try await scene.first.cache.writeToSource("101", for: "a")
@@ -161,7 +224,8 @@ struct LockOrderTests {
             try await scene.pass(0.05)
             _ = try await scene.second.locks.forceRelease("cache-write/test/a")
             // The holder learns of the loss.
-            try? await scene.first.cache.memory.source?.behind?.state.withLock { $0.holds["a"]?.lease }?.renew()
+            let lease = try #require(scene.first.cache.memory.source?.behind?.state.withLock { $0.holds["a"]?.lease })
+            #expect(await #expect(throws: LockError.self) { try await lease.renew() }?.code == .lost)
             try await write.value
             scene.shared.tier.fault = .none
             let found = try await scene.second.cache.get("a")
