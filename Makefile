@@ -62,7 +62,7 @@ ZOOKEEPER := libzookeeper-java libslf4j-java openjdk-17-jre-headless
 SERVERS := less tmux xz-utils redis-server postgresql pgbouncer memcached nats-server python3-pymemcache $(ZOOKEEPER)
 FAULTS := stunnel4 redis-tools libfaketime openssl openjdk-17-jdk-headless libcurator-recipes-java python3-kazoo python3-redis python3-pip
 
-.PHONY: help demo examples check-examples unit packages test traits vapor optimised conformance server-faults faults chaos soak check-soak check mutants fuzz sanitize lint api release oldest platforms portability docs check-docs check-manifests check-tutorial format bench bench-cache bench-fleet instructions command program install install-server package clean
+.PHONY: help demo examples check-examples unit packages test traits vapor optimised conformance server-faults faults chaos soak check-soak check mutants fuzz sanitize lint release oldest platforms portability docs check-docs check-manifests check-tutorial format bench bench-cache bench-fleet instructions command program install package clean
 
 help: ## Say what can be made
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -210,12 +210,8 @@ lint: ## Check format, documentation and house rules
 	@.ci/release.py
 	@python3 Tests/Chaos/mutants.py --check
 
-api: ## Compare the public API with the released one, after `make traits`
-	@.ci/api.py "$(TRAITS_BUILD)/debug"
-
-# The build is that of `make traits`; it runs again so that the API is read from this commit.
-release: ## Check the version, the changelog and the API pages, and tag the last commit; pushes nothing (after `make traits`)
-	@HOLDFAST_TESTS=trait,$(ALSO) $(COMPILE) .ci/release.py --tag "$(TRAITS_BUILD)/debug" \
+release: ## Check the version, the changelog and the build, and tag the last commit; pushes nothing (after `make traits`)
+	@HOLDFAST_TESTS=trait,$(ALSO) $(COMPILE) .ci/release.py --tag \
 		.ci/quietly $(SWIFT) build $(EXTRAS) --build-tests
 
 # Hummingbird, async-http-client, swift-nio-ssl and swift-configuration would raise the versions of the other packages.
@@ -297,10 +293,6 @@ program: command
 install: program ## Install `holdfast`, its server, manual pages, completions and systemd units (PREFIX=/usr/local; 12 minutes the first time)
 	@Packaging/install .build/release/holdfast "$(PREFIX)" "$(DESTDIR)"
 	@echo "installed holdfast and holdfast-serve in $(DESTDIR)$(PREFIX)/bin"
-
-install-server: program ## Install only `holdfast-serve`, which `make install` includes (PREFIX=/usr/local)
-	@install -D -s -m 0755 .build/release/holdfast-serve "$(DESTDIR)$(PREFIX)/bin/holdfast-serve"
-	@echo "installed $(DESTDIR)$(PREFIX)/bin/holdfast-serve"
 
 package: program ## Build a Debian package with all that `make install` installs (OUTPUT=.build; 12 minutes the first time)
 	@.ci/bootstrap dpkg-dev

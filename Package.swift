@@ -373,7 +373,7 @@ if kinds.contains("vapor") {
         .testTarget(name: "HoldfastVaporTests", dependencies: own, path: "Tests/Traits/Integrations/Vapor"),
     ]
 }
-// `make traits` fetches no Vapor. It compiles the libraries for Vapor against stand-ins, so that `make api` guards them.
+// `make traits` fetches no Vapor. It compiles the libraries for Vapor against stand-ins.
 if words("HOLDFAST_TESTS").contains("trait"), !kinds.contains("vapor") {
     let uses = use("NIOCore", "NIOConcurrencyHelpers", "NIOHTTP1", "NIOPosix", from: "swift-nio") + logging + metrics
     // By its name alone, SwiftPM would take a stand-in for the package of that name, and fetch it.

@@ -12,6 +12,7 @@ symbols of all libraries as one module. In Docs/Reference.docc, Libraries has a 
 of the main types. What the page of a library does not list is added at its end.
 """
 
+import functools
 import json
 import pathlib
 import re
@@ -20,12 +21,35 @@ import subprocess
 import sys
 import tempfile
 
-from api import EXPORTED, LIBRARIES, ROOT, target
 from modulemaps import module_map_flags
 
+ROOT = pathlib.Path(__file__).resolve().parents[1]
+# What a library brings: its own declarations, and those of modules that it exports again.
+EXPORTED = {
+    "HoldfastCodec": ["HoldfastJSONSchema", "HoldfastMessagePack", "HoldfastPickle"],
+    "HoldfastHTTPClient": ["HoldfastHTTP"],
+    "HoldfastHummingbird": ["HoldfastHTTP", "HoldfastWeb"],
+    "HoldfastKit": ["HoldfastSetup"],
+    "HoldfastMemcached": ["HoldfastMemcachedClient", "HoldfastConnection"],
+    "HoldfastPostgres": ["HoldfastPostgresClient"],
+    "HoldfastPostgresKit": ["HoldfastSetup"],
+    "HoldfastRedis": ["HoldfastRedisClient"],
+    "HoldfastSQLite": ["HoldfastSQLiteLocks"],
+    "HoldfastVapor": ["HoldfastWeb"],
+}
+MANIFEST = (ROOT / "Package.swift").read_text(encoding="utf-8")
+LISTED = re.findall(r'"(\w+)"', re.search(r"let libraries = \[(.*?)\]", MANIFEST, re.DOTALL)[1])
+LIBRARIES = LISTED + re.findall(r'\.library\(name: "(\w+)"', MANIFEST)
 CATALOG = ROOT / "Docs" / "Reference.docc"
 MODULE = "Holdfast"
 START = f'<!doctype html><title>{MODULE}</title><meta http-equiv="refresh" content="0; url=documentation/{MODULE.lower()}/">\n'
+
+
+@functools.cache
+def target() -> str:
+    """The triple for which the compiler builds on this machine."""
+    info = subprocess.run(["swift", "-print-target-info"], capture_output=True, text=True, check=True)
+    return json.loads(info.stdout)["target"]["triple"]
 
 
 def extract(module: str, build: pathlib.Path) -> dict[str, dict]:

@@ -5,8 +5,8 @@
     release.py                        the checks of `make lint`; prints page:line for each finding
     release.py --version              prints the version
     release.py --vapor COMMAND…       `make vapor`: runs COMMAND, and records for which sources it has succeeded
-    release.py --tag BUILD COMMAND…   `make release`: the same checks and that record; then COMMAND brings BUILD up to date, api.py
-                                      compares BUILD with Tests/API, and HEAD gets an annotated tag. Nothing is pushed.
+    release.py --tag COMMAND…         `make release`: the same checks and that record; then COMMAND compiles the package, and
+                                      HEAD gets an annotated tag. Nothing is pushed.
 """
 
 import hashlib
@@ -124,7 +124,7 @@ def record_vapor(command: list[str]) -> None:
         record.write_text(digest, encoding="utf-8")
 
 
-def make_tag(version: str, build: str, command: list[str]) -> None:
+def make_tag(version: str, command: list[str]) -> None:
     commit = clean_commit()
     # SwiftPM reads both spellings as the same version.
     if tags := git("tag", "--list", version, f"v{version}").split():
@@ -134,8 +134,6 @@ def make_tag(version: str, build: str, command: list[str]) -> None:
         refuse("these sources of HoldfastVapor and HoldfastWeb have not passed `make vapor` in this clone; run it")
     if subprocess.run(command, cwd=ROOT, check=False).returncode != 0:
         refuse("this commit does not compile; mend it, and run `make traits`")
-    if subprocess.run([ROOT / ".ci/api.py", build, "--exact"], cwd=ROOT, check=False).returncode != 0:
-        refuse("Tests/API is not the API of this commit; see the line above")
     if clean_commit() != commit:
         refuse("HEAD has changed during the checks; run `make release` again")
     git("tag", "--annotate", "--message", f"Holdfast {version}", version, commit)
@@ -150,8 +148,8 @@ def main() -> None:
             print(current_version())
         case ["--vapor", *command] if command:
             record_vapor(command)
-        case ["--tag", build, *command] if command:
-            make_tag(current_version(), build, command)
+        case ["--tag", *command] if command:
+            make_tag(current_version(), command)
         case _:
             sys.exit(__doc__)
 

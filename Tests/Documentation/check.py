@@ -44,7 +44,12 @@ QUOTED = {
 }
 # A statement that creates a cache, with its closures and its loader, and the name of that cache.
 CREATES_CACHE = re.compile(r"^( *)let (\w+) = try [\w.]*caches\.(?:cache|sharedCache)\(.*\n(?:\1[ }].*\n)*", re.MULTILINE)
-CACHE_CALLS = set(re.findall(r"^func (?:Shared|Loading)?Cache\.(\w+)\(", (ROOT / "Tests/API/HoldfastCache.txt").read_text("utf-8"), re.MULTILINE))
+# The calls that the API reference lists for caches.
+CACHE_CALLS = {
+    name
+    for page in ("Cache", "AsyncCache")
+    for name in re.findall(r"^- ``(\w+)\(", (ROOT / f"Docs/Reference.docc/Types/{page}.md").read_text("utf-8"), re.MULTILINE)
+}
 
 
 def source(page: pathlib.Path) -> tuple[str, int]:

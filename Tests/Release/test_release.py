@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests `make release` in a small repository with this Makefile and these scripts, and stand-ins for the Swift tools."""
 
-import json
 import os
 import pathlib
 import shutil
@@ -11,17 +10,9 @@ import unittest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 VERSION = "Sources/Base/HoldfastCore/Release.swift"
-# The "source" of the only library is what the digester prints for it, and the "compiler" copies it.
-SOURCE = "Sources/Locks/Holdfast/api.json"
-MODULE = ".build-traits/debug/Modules/Holdfast"
-SWIFT = f"""#!/bin/sh
-[ "$1" != test ] || {{ eval "${{DURING_TESTS:-}}"; exit; }}
-[ "$1" = build ] || exec echo '{{"target": {{"triple": "any"}}}}'
-install -D {SOURCE} {MODULE} && eval "${{DURING_BUILD:-}}"
-"""
-DIGESTER = f"""#!/bin/sh
-while [ "$1" != -o ]; do shift; done
-cp {MODULE} "$2"
+SWIFT = """#!/bin/sh
+[ "$1" != test ] || { eval "${DURING_TESTS:-}"; exit; }
+[ "$1" != build ] || eval "${DURING_BUILD:-}"
 """
 DATABASE = '#!/bin/sh\nshift\nexec "$@"\n'
 VAPOR = "Sources/Integrations/HoldfastVapor/Sessions.swift"
@@ -30,15 +21,10 @@ HINT = "HOLDFAST_GIT_URL is the git address of the repository.\n"
 MANIFEST = '.package(url: "HOLDFAST_GIT_URL", branch: "main", traits: []),\n'
 
 
-def source(*types):
-    children = [{"declKind": "Struct", "moduleName": "Holdfast", "printedName": name} for name in types]
-    return json.dumps({"ABIRoot": {"children": children}})
-
-
 class ReleaseTests(unittest.TestCase):
     def setUp(self):
         folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        for name, text in {"swift": SWIFT, "swift-api-digester": DIGESTER, "pg_virtualenv": DATABASE}.items():
+        for name, text in {"swift": SWIFT, "pg_virtualenv": DATABASE}.items():
             (folder / name).write_text(text)
             (folder / name).chmod(0o755)
         # Nothing of the caller's git or make may reach the repository of the test.
@@ -46,18 +32,15 @@ class ReleaseTests(unittest.TestCase):
         (folder / ".gitconfig").write_text("[user]\nname = test\nemail = test@example.org\n")
         self.clone = folder / "clone"
         (self.clone / ".ci").mkdir(parents=True)
-        for path in ("Makefile", ".gitignore", ".ci/release.py", ".ci/api.py", ".ci/modulemaps.py", ".ci/quietly"):
+        for path in ("Makefile", ".gitignore", ".ci/release.py", ".ci/quietly"):
             shutil.copy(ROOT / path, self.clone / path)
         shutil.copy(ROOT / ".ci/vapor", self.clone / ".ci/vapor")
         shutil.copy("/bin/true", self.clone / ".ci/bootstrap")
         self.shell("git init -q && git init -q --bare ../origin && git remote add origin ../origin")
         self.commit({
             VERSION: 'package static let version = "1.10.0"\n',
-            SOURCE: source("Lease"),
             VAPOR: "",
             WEB: "",
-            "Package.swift": 'let libraries = ["Holdfast"]\n',
-            "Tests/API/Holdfast.txt": "struct Lease\n",
             "CHANGELOG.md": "# Changelog\n\n## 1.10.0\n\nLeases.\n\n## 1.9.0\n\nholdfast_1.9.0_amd64.deb\n",
             "README.md": HINT + MANIFEST + '`from: "1.10.0"`\nholdfast_1.10.0_amd64.deb\n',
         })
@@ -141,29 +124,6 @@ class ReleaseTests(unittest.TestCase):
             self.commit({"Docs/Page.md": text})
             self.assertIn(message, self.shell(".ci/release.py", succeeds=False))
         self.refuses("Docs/Page.md:1:")
-
-    def test_needs_new_declarations_written_although_an_old_build_matches(self):
-        self.shell("swift build")
-        self.commit({SOURCE: source("Lease", "Semaphore")})
-        self.refuses("Tests/API lacks declarations of Holdfast")
-        self.shell("make api && .ci/api.py .build-traits/debug --write && git commit -qam pages && make release")
-
-    def test_refuses_a_lost_declaration_also_after_writing(self):
-        self.commit({SOURCE: source()})
-        self.refuses("gone or changed: struct Lease")
-        self.shell(".ci/api.py .build-traits/debug --write", succeeds=False)
-        self.refuses("gone or changed: struct Lease")
-
-    def test_needs_a_page_for_each_library(self):
-        self.shell("swift build && rm Tests/API/Holdfast.txt")
-        self.assertIn("no page for Holdfast", self.shell("make api", succeeds=False))
-        self.shell("touch Tests/API/Holdfast.txt && make api")
-
-    def test_refuses_a_lost_library(self):
-        self.commit({"Tests/API/HoldfastRedis.txt": "struct Store\n"})
-        self.refuses("HoldfastRedis: the library is gone")
-        self.commit({"Package.swift": 'let libraries = ["Holdfast", "HoldfastRedis"]\n'})
-        self.refuses("there is no module HoldfastRedis")
 
     def test_refuses_a_failed_build_and_changes_during_it(self):
         for line, message in {
