@@ -22,9 +22,6 @@ public enum Limits {
     ///
     /// A dead waiter delays the queue by at most this time.
     public static let defaultClaimTimeout: Duration = .seconds(1)
-    /// The former name of ``defaultClaimTimeout``.
-    @available(*, deprecated, renamed: "defaultClaimTimeout")
-    public static var defaultAcceptance: Duration { self.defaultClaimTimeout }
     /// How far each step of priority moves a request forward in the queue.
     public static let priorityHeadStart: Duration = .seconds(1)
     /// The range of priorities, which moves a request by up to 100 s in either direction.

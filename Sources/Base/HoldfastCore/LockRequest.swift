@@ -44,12 +44,6 @@ public struct LockRequest: Sendable, Hashable, Identifiable {
     ///
     /// At most ``lease``.
     public var claimTimeout: Duration
-    /// The former name of ``claimTimeout``.
-    @available(*, deprecated, renamed: "claimTimeout")
-    public var acceptance: Duration {
-        get { self.claimTimeout }
-        set { self.claimTimeout = newValue }
-    }
     /// The lock delay: how long the resource stays blocked if this grant ends without a release.
     public var lockDelay: Duration
     /// How far the request is moved forward in the queue, in steps of ``Limits/priorityHeadStart``, from -100 to 100.
@@ -125,40 +119,6 @@ public struct LockRequest: Sendable, Hashable, Identifiable {
         self.fairness = fairness
         self.holding = holding.count <= Limits.maximumHolding ? holding : Array(holding.prefix(Limits.maximumHolding))
         self.acceptsUnasked = acceptsUnasked
-    }
-
-    /// Creates a request, with the former name of ``claimTimeout``.
-    @available(*, deprecated, message: "use the initializer with `claimTimeout`")
-    public init(
-        id: RequestID,
-        resource: Resource,
-        mode: LockMode = .exclusive,
-        owner: OwnerID,
-        lease: Duration,
-        contention: Contention = .queue,
-        waitLimit: Duration? = nil,
-        acceptance: Duration,
-        lockDelay: Duration = .zero,
-        priority: Int = 0,
-        fairness: Fairness = .fair,
-        holding: [String] = [],
-        acceptsUnasked: Bool = false
-    ) {
-        self.init(
-            id: id,
-            resource: resource,
-            mode: mode,
-            owner: owner,
-            lease: lease,
-            contention: contention,
-            waitLimit: waitLimit,
-            claimTimeout: acceptance,
-            lockDelay: lockDelay,
-            priority: priority,
-            fairness: fairness,
-            holding: holding,
-            acceptsUnasked: acceptsUnasked
-        )
     }
 
     /// The key with which a store finds this request or its grant.

@@ -105,13 +105,6 @@ public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sen
     /// with any tags from before their invalidation are loaded again.
     public var maximumInvalidatedTags = 250_000
 
-    /// The former name of ``loadLease``.
-    @available(*, deprecated, renamed: "loadLease")
-    public var fillLease: Duration {
-        get { self.loadLease }
-        set { self.loadLease = newValue }
-    }
-
     /// Creates a configuration with default values.
     public init() {}
 

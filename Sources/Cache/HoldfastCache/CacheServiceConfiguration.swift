@@ -70,19 +70,6 @@ public struct CacheServiceConfiguration: Sendable {
     /// bus announces the request. Errors are reported as ``CachePart/reports``.
     public var answersOperators = true
 
-    /// The former name of ``startupTimeout``.
-    @available(*, deprecated, renamed: "startupTimeout")
-    public var startupLimit: Duration {
-        get { self.startupTimeout }
-        set { self.startupTimeout = newValue }
-    }
-    /// The former name of ``drainTimeout``.
-    @available(*, deprecated, renamed: "drainTimeout")
-    public var drainLimit: Duration {
-        get { self.drainTimeout }
-        set { self.drainTimeout = newValue }
-    }
-
     /// Creates a configuration with default values.
     public init() {}
 

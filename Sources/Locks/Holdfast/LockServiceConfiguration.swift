@@ -16,35 +16,17 @@ public struct LockServiceConfiguration: Sendable {
     /// A waiter that died delays the queue by at most this time. A request whose process is too busy to answer within
     /// this time loses its position in the queue.
     public var claimTimeout: Duration = Limits.defaultClaimTimeout
-    /// The former name of ``claimTimeout``.
-    @available(*, deprecated, renamed: "claimTimeout")
-    public var acceptance: Duration {
-        get { self.claimTimeout }
-        set { self.claimTimeout = newValue }
-    }
     /// How long a request waits for ``LockService/run()`` to start before it throws `notRunning`; 10 s by default.
     ///
     /// The services of a group can start in any order, so a request can come first. A request with a wait limit that is
     /// shorter than this timeout waits for as long as its limit, but at least 1 s, or this timeout if that is shorter.
     /// A request that does not queue, such as `tryAcquire`, has no wait limit and waits for the whole timeout.
     public var startupTimeout: Duration = .seconds(10)
-    /// The former name of ``startupTimeout``.
-    @available(*, deprecated, renamed: "startupTimeout")
-    public var startupLimit: Duration {
-        get { self.startupTimeout }
-        set { self.startupTimeout = newValue }
-    }
     /// How long a waiting request tolerates a store that does not answer; 5 s by default.
     ///
     /// After that it throws ``LockError/Code/storeUnavailable``. The default is longer than the restart of a server
     /// takes.
     public var outageTimeout: Duration = .seconds(5)
-    /// The former name of ``outageTimeout``.
-    @available(*, deprecated, renamed: "outageTimeout")
-    public var outageLimit: Duration {
-        get { self.outageTimeout }
-        set { self.outageTimeout = newValue }
-    }
     /// Whether an owner that already holds a resource acquires it again at once, without a call to the store.
     ///
     /// On by default. The owner is passed on only by a scoped lock and its child tasks, or by `Lease.within(_:)`. It

@@ -184,19 +184,6 @@ public struct CacheOptions: Sendable, Hashable {
     /// towards `cache_size=`, of which tags get at most half. `PythonCacheTier` keeps each tag for 31 days.
     public var tags: Set<String> = []
 
-    /// The former name of ``softTimeout``.
-    @available(*, deprecated, renamed: "softTimeout")
-    public var softDeadline: Duration? {
-        get { self.softTimeout }
-        set { self.softTimeout = newValue }
-    }
-    /// The former name of ``hardTimeout``.
-    @available(*, deprecated, renamed: "hardTimeout")
-    public var hardDeadline: Duration {
-        get { self.hardTimeout }
-        set { self.hardTimeout = newValue }
-    }
-
     /// Creates options with default values.
     public init() {}
 

@@ -226,13 +226,6 @@ public struct WriteBehindOptions: Sendable {
     /// versions that the source has stored, at each start. Under a lock, a version is at least the time of its store.
     public var firstVersion: UInt64 = 1
 
-    /// The former name of ``attemptTimeout``.
-    @available(*, deprecated, renamed: "attemptTimeout")
-    public var attemptLimit: Duration {
-        get { self.attemptTimeout }
-        set { self.attemptTimeout = newValue }
-    }
-
     /// Creates options with default values.
     public init() {}
 

@@ -37,16 +37,6 @@ extension Cache {
         try await SourceWrite(of: key, in: self, options: nil).set(nil)
     }
 
-    /// The former name of ``writeToSource(_:for:options:)``.
-    @available(*, deprecated, renamed: "writeToSource(_:for:options:)")
-    public func write(_ value: Value, for key: Key, options: CacheOptions? = nil) async throws {
-        try await self.writeToSource(value, for: key, options: options)
-    }
-
-    /// The former name of ``removeFromSource(_:)``.
-    @available(*, deprecated, renamed: "removeFromSource(_:)")
-    public func erase(_ key: Key) async throws { try await self.removeFromSource(key) }
-
     /// Returns the dead letters, by version.
     ///
     /// Only write-behind with a journal has any.
@@ -142,16 +132,6 @@ extension AsyncCache {
     public func removeFromSource(_ key: Key) async throws {
         try await self.memory.removeFromSource(key)
     }
-
-    /// The former name of ``writeToSource(_:for:options:)``.
-    @available(*, deprecated, renamed: "writeToSource(_:for:options:)")
-    public func write(_ value: Value, for key: Key, options: CacheOptions? = nil) async throws {
-        try await self.writeToSource(value, for: key, options: options)
-    }
-
-    /// The former name of ``removeFromSource(_:)``.
-    @available(*, deprecated, renamed: "removeFromSource(_:)")
-    public func erase(_ key: Key) async throws { try await self.removeFromSource(key) }
 
     // MARK: - Dead letters
 

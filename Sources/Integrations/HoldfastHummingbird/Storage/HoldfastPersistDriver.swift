@@ -57,14 +57,6 @@ public struct HoldfastPersistDriver: PersistDriver {
 
     /// The namespace of the values in the tier.
     public var name: String { self.values.name }
-    /// Whether new values are stored under their keys instead of hashes of them.
-    ///
-    /// Only Holdfast 0.1 needs plain keys. Values under both names are read whatever this setting is.
-    @available(*, deprecated, message: "remove it; values under plain keys are still found")
-    public var usesPlainNames: Bool {
-        get { self.values.usesPlainNames }
-        set { self.values.usesPlainNames = newValue }
-    }
     /// The beginning of the keys of sessions, which ``set(key:value:expires:)`` does not restore even with `expires`.
     ///
     /// The default is that of Hummingbird's `SessionMiddleware`. Set it to an empty string if all values are sessions.

@@ -46,19 +46,6 @@ extension Database {
         }
     }
 
-    /// Completes a run, despite its label.
-    @available(
-        *,
-        deprecated,
-        message:
-            "write transaction(completing: run) for the one that completes the run, and transaction(fencedBy: run.lease) for others"
-    )
-    public func transaction<Result>(fencedBy run: ScheduledRun, _ work: (any Database) async throws -> Result)
-        async throws -> Result
-    {
-        try await self.transaction(completing: run, work)
-    }
-
     /// Runs the one fenced transaction that completes a job's run, which then commits exactly once.
     ///
     /// - Throws: As a fenced transaction; `LockError` with code `fenced` if an earlier one has completed the run.

@@ -34,14 +34,6 @@ public struct IdempotencyOptions: Sendable {
     ///
     /// The request keeps its lock meanwhile. If the response is not stored by then, repeated requests get status 409.
     public var storeRetryTime: Duration = .seconds(10)
-    /// Whether the names of locks and records contain the client's ID and its key as text instead of a hash.
-    ///
-    /// Only Holdfast 0.1 needs these names. It also applies if `HoldfastPersistDriver.usesPlainNames` is set.
-    @available(*, deprecated, message: "remove it; responses under plain names are still found")
-    public var usesPlainNames: Bool {
-        get { self.keepsPlainNames }
-        set { self.keepsPlainNames = newValue }
-    }
     package var keepsPlainNames = false
 
     /// The memory for bodies; tests have their own.

@@ -41,12 +41,6 @@ extension AuditAction {
     public static let release = AuditAction("lock.release", kind: .operation)
     /// The mode of a held lock was changed.
     public static let convert = AuditAction("lock.convert", kind: .operation)
-    /// A candidate took part in an election.
-    @available(*, deprecated, message: "an election is a lock; record acquire")
-    public static let elect = AuditAction("election.campaign", kind: .operation)
-    /// A leader resigned.
-    @available(*, deprecated, message: "an election is a lock; record release")
-    public static let resign = AuditAction("election.resign", kind: .operation)
 
     /// A client proved who it is.
     public static let accessGranted = AuditAction("access.granted", kind: .access)

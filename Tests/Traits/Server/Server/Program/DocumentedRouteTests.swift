@@ -166,9 +166,8 @@ struct DocumentedRouteTests {
         for file in try FileManager.default.subpathsOfDirectory(atPath: sources) where file.hasSuffix(".swift") {
             let text = try String(contentsOfFile: sources + file, encoding: .utf8)
             guard text.utf8.firstRange(of: "AuditAction(\"".utf8) != nil else { continue }
-            for match in text.matches(of: /(deprecated.*\n.*)?static let \w+ = AuditAction\("([^"]+)"/)
-            where match.1 == nil {
-                declared.insert(String(match.2))
+            for match in text.matches(of: /static let \w+ = AuditAction\("([^"]+)"/) {
+                declared.insert(String(match.1))
             }
         }
         let rows = try Self.table("| action |", in: "Internals/Formats.md").dropFirst()
