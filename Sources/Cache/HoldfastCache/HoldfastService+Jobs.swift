@@ -28,28 +28,7 @@ extension HoldfastService {
     /// - Parameters:
     ///   - name: The name of the job, the same in all processes.
     ///   - schedule: The times, the same in all processes.
-    ///   - missed: What to do about times at which no process could run the job.
-    ///   - atMost: The longest time for a run, or `nil` for no limit.
-    ///   - work: The job. It is cancelled before the lock can pass to another process.
-    /// - Throws: `LockError` when a setting is invalid, the service has a job of this name, or it has stopped.
-    public func schedule(
-        _ name: Resource,
-        _ schedule: Schedule,
-        missed: MissedRuns = .runRecent,
-        atMost: Duration? = nil,
-        _ work: @escaping @Sendable (ScheduledRun) async throws -> Void
-    ) throws(LockError) {
-        try self.schedule(name, every: schedule, options: ScheduleOptions(missed: missed, atMost: atMost), work)
-    }
-
-    /// Runs a job at the times of a schedule, with retries, a grace period or other settings.
-    ///
-    /// The same as ``schedule(_:_:missed:atMost:_:)``.
-    ///
-    /// - Parameters:
-    ///   - name: The name of the job, the same in all processes.
-    ///   - schedule: The times, the same in all processes.
-    ///   - options: The settings.
+    ///   - options: Retries, a time limit, what to do about missed times, and other settings.
     ///   - work: The job. It is cancelled before the lock can pass to another process.
     /// - Throws: `LockError` when a setting is invalid, the service has a job of this name, or it has stopped.
     public func schedule(

@@ -36,7 +36,7 @@ public final class RedisCacheConnection: Sendable {
 
     /// The prefix of the configuration.
     ///
-    /// ``RedisCacheTier/init(_:)`` puts it before ``RedisCacheTier/defaultPrefix``.
+    /// ``RedisCacheTier`` puts it before ``RedisCacheTier/defaultPrefix``.
     let prefix: String
     let access: RedisConnections
     let hub: BusHub

@@ -150,42 +150,18 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
     /// The current generations of namespaces as of their last read, and whether a cache has read them.
     let seen = Mutex<[[UInt8]: (generation: UInt64, isCache: Bool)]>([:])
 
-    /// Creates a tier with connections that others can use too, and the keys of their ``RedisConfiguration/prefix``.
-    ///
-    /// Keys start with that prefix, followed by ``defaultPrefix``: with `hfc:` if the URL has no prefix, and with
-    /// `staging:hfc:` for `redis://host?prefix=staging:`.
-    ///
-    /// - Parameter connection: The connections.
-    /// - Throws: `CacheError` with code `invalidArgument` if the prefix is invalid.
-    public convenience init(_ connection: RedisCacheConnection) throws(CacheError) {
-        try self.init(connection, prefix: connection.prefix + Self.defaultPrefix)
-    }
-
-    /// Creates a tier with connections that others can use too, and a prefix of its own.
+    /// Creates a tier with connections that others can use too.
     ///
     /// - Parameters:
     ///   - connection: The connections.
-    ///   - prefix: The prefix of all keys; the prefix of the connections is ignored. It must not contain braces or
-    ///     start the keys of another program.
+    ///   - prefix: The prefix of all keys, which must not contain braces or start the keys of another program. By default it
+    ///     is the ``RedisConfiguration/prefix`` of the connections and ``defaultPrefix``, such as `staging:hfc:`.
+    ///   - keepsLoadLocks: Whether the tier keeps the locks of loads, which works on a server that evicts keys too.
+    ///     Otherwise the lock service guards the loads, or each process loads for itself.
     /// - Throws: `CacheError` with code `invalidArgument` if the prefix is invalid.
-    public convenience init(
-        _ connection: RedisCacheConnection,
-        prefix: String = RedisCacheTier.defaultPrefix
-    ) throws(CacheError) {
-        try self.init(connection, prefix: prefix, keepsLoadLocks: nil)
-    }
-
-    /// Creates a tier, and says whether it keeps the locks of loads.
-    ///
-    /// The tier's own locks work on a server that evicts keys, because a lost lock only costs another load.
-    ///
-    /// - Parameters:
-    ///   - connection: The connections.
-    ///   - prefix: The prefix of all keys; `nil` for keys as for ``init(_:)``.
-    ///   - keepsLoadLocks: Whether the tier keeps the locks of loads; `nil` means that it does. Otherwise the lock
-    ///     service guards the loads, or each process loads for itself.
-    /// - Throws: `CacheError` with code `invalidArgument` if the prefix is invalid.
-    public init(_ connection: RedisCacheConnection, prefix: String? = nil, keepsLoadLocks: Bool?) throws(CacheError) {
+    public init(_ connection: RedisCacheConnection, prefix: String? = nil, keepsLoadLocks: Bool = true)
+        throws(CacheError)
+    {
         let prefix = prefix ?? connection.prefix + Self.defaultPrefix
         // A prefix from a URL may have the full length before the default prefix is appended.
         let isShort = prefix.utf8.count <= Self.longestPrefix || prefix == connection.prefix + Self.defaultPrefix
@@ -197,30 +173,18 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
         }
         self.connection = connection
         self.prefix = prefix
-        self.keepsLoadLocks = keepsLoadLocks ?? true
+        self.keepsLoadLocks = keepsLoadLocks
         self.losses = LossDetector(connection, prefix: prefix)
         self.restores = RestoreCheck(connection, prefix: prefix, losses: self.losses)
     }
 
-    /// Creates a tier with its own connections, and keys as for ``init(_:)``, without connecting yet.
-    ///
-    /// - Parameter configuration: The address and options of the servers.
-    /// - Throws: `CacheError` with code `invalidArgument` if a setting is out of its range.
-    public convenience init(configuration: RedisConfiguration) throws(CacheError) {
-        try self.init(try RedisCacheConnection(configuration: configuration))
-    }
-
-    /// Creates a tier with its own connections and a prefix, without connecting yet.
+    /// Creates a tier with its own connections, without connecting yet.
     ///
     /// - Parameters:
     ///   - configuration: The address and options of the servers.
-    ///   - prefix: The prefix of all keys; the prefix of the configuration is ignored. It must not contain braces or
-    ///     start the keys of another program.
+    ///   - prefix: The prefix of all keys, as for ``init(_:prefix:keepsLoadLocks:)``.
     /// - Throws: `CacheError` with code `invalidArgument` if a setting is out of its range.
-    public convenience init(
-        configuration: RedisConfiguration,
-        prefix: String = RedisCacheTier.defaultPrefix
-    ) throws(CacheError) {
+    public convenience init(configuration: RedisConfiguration, prefix: String? = nil) throws(CacheError) {
         try self.init(try RedisCacheConnection(configuration: configuration), prefix: prefix)
     }
 

@@ -39,60 +39,27 @@ extension HoldfastService {
     ///
     /// - Parameters:
     ///   - url: The URL, as `holdfast --store` takes it.
+    ///   - cachesURL: The URL of another store for shared caches, sessions and the reports for operators: Redis, PostgreSQL,
+    ///     `file:/DIRECTORY` or `memory:`. It also lets one process load a key for all.
     ///   - logger: Gets the log of locks, jobs and caches. Without one, failures go to standard error.
     ///   - metrics: Gets their metrics, such as `MetricsSystem.factory`.
     ///   - clock: The clock of leases, lifetimes and schedules; replace it in tests, with the URL `memory:`.
     ///   - configuration: Settings and further observers.
-    /// - Throws: `LockError` or `CacheError` with code `invalidArgument` when the URL or a setting is invalid.
+    /// - Throws: `LockError` or `CacheError` with code `invalidArgument` when a URL or a setting is invalid.
     public convenience init(
         url: String,
+        cachesURL: String? = nil,
         logger: ServiceLogger? = nil,
         metrics: ServiceMetrics? = nil,
         clock: any LeaseClock = ContinuousClock(),
         configuration: HoldfastConfiguration = HoldfastConfiguration()
     ) throws {
         try self.init(
-            ServiceParts.make(url, clock: clock),
+            ServiceParts.make(url, cachesURL: cachesURL, clock: clock),
             logger: logger,
             metrics: metrics,
             configuration: configuration
         )
-    }
-
-    /// Creates locks and jobs in one store, and shared caches and sessions in another one.
-    ///
-    /// ```swift
-    /// let holdfast = try HoldfastService(url: "zookeeper://z1,z2,z3/locks", cachesURL: "redis://cache")
-    /// ```
-    ///
-    /// The store of the caches also lets one process load a key for all.
-    ///
-    /// - Parameters:
-    ///   - url: The URL of the locks and jobs, as for ``init(url:logger:metrics:clock:configuration:)``.
-    ///   - cachesURL: The URL of shared caches, sessions and the reports for operators: Redis, PostgreSQL,
-    ///     `file:/DIRECTORY` or `memory:`. With `nil`, they are in the store of the locks.
-    ///   - logger: Gets the log of locks, jobs and caches. Without one, failures go to standard error.
-    ///   - metrics: Gets their metrics, such as `MetricsSystem.factory`.
-    ///   - configuration: Settings and further observers.
-    /// - Throws: `LockError` or `CacheError` with code `invalidArgument` when a URL or a setting is invalid.
-    public convenience init(
-        url: String,
-        cachesURL: String?,
-        logger: ServiceLogger? = nil,
-        metrics: ServiceMetrics? = nil,
-        configuration: HoldfastConfiguration = HoldfastConfiguration()
-    ) throws {
-        try self.init(
-            ServiceParts.make(url, cachesURL: cachesURL),
-            logger: logger,
-            metrics: metrics,
-            configuration: configuration
-        )
-    }
-
-    /// Creates locks and caches in the store of a URL, as ``init(url:logger:metrics:clock:configuration:)`` does.
-    public convenience init(url: String, configuration: HoldfastConfiguration = HoldfastConfiguration()) throws {
-        try self.init(url: url, logger: nil, configuration: configuration)
     }
 
     /// Creates locks and caches in the store that the environment variable `HOLDFAST_STORE` names.
@@ -106,7 +73,7 @@ extension HoldfastService {
     ///   - metrics: Gets their metrics, such as `MetricsSystem.factory`.
     ///   - configuration: Settings and further observers.
     /// - Returns: The service, which is not running yet.
-    /// - Throws: As ``init(url:configuration:)``; also when a variable is empty, or the first is missing and has no default.
+    /// - Throws: As ``init(url:cachesURL:logger:metrics:clock:configuration:)``; also when a variable is empty, or the first is missing and has no default.
     public static func fromEnvironment(
         default defaultURL: String? = nil,
         logger: ServiceLogger? = nil,
@@ -125,14 +92,6 @@ extension HoldfastService {
             metrics: metrics,
             configuration: configuration
         )
-    }
-
-    /// Creates locks and caches as ``fromEnvironment(default:logger:metrics:configuration:)`` does.
-    public static func fromEnvironment(
-        default defaultURL: String? = nil,
-        configuration: HoldfastConfiguration = HoldfastConfiguration()
-    ) throws -> HoldfastService {
-        try Self.fromEnvironment(default: defaultURL, logger: nil, configuration: configuration)
     }
 
     /// Chooses between the value of `HOLDFAST_STORE` and a default.
@@ -160,7 +119,7 @@ extension HoldfastService {
     /// - Parameters:
     ///   - config: The reader.
     ///   - configuration: Settings and observers.
-    /// - Throws: The reader's error when the key is missing; otherwise as ``init(url:configuration:)``.
+    /// - Throws: The reader's error when the key is missing; otherwise as ``init(url:cachesURL:logger:metrics:clock:configuration:)``.
     public convenience init(config: ConfigReader, configuration: HoldfastConfiguration = HoldfastConfiguration()) throws
     {
         var configuration = configuration
@@ -190,7 +149,9 @@ extension HoldfastService {
 ///
 /// - Parameters:
 ///   - url: A Redis, PostgreSQL or ZooKeeper URL, `file:/DIRECTORY`, `sqlite:PATH` or `memory:`.
+///   - cachesURL: The URL of another store for shared caches, sessions and the reports for operators.
 ///   - logger: Gets the log of locks, jobs and caches. Without one, failures go to standard error.
+///   - metrics: Gets their metrics, such as `MetricsSystem.factory`.
 ///   - clock: The clock of leases, lifetimes and schedules; replace it in tests, with the URL `memory:`.
 ///   - configuration: Settings and further observers.
 ///   - body: The work. It runs in a child task, in the caller's isolation.
@@ -198,47 +159,20 @@ extension HoldfastService {
 /// - Throws: The error of the work; `LockError` when the URL is invalid or the store refuses this program.
 public func withHoldfast<Result>(
     url: String,
+    cachesURL: String? = nil,
     logger: ServiceLogger? = nil,
+    metrics: ServiceMetrics? = nil,
     clock: any LeaseClock = ContinuousClock(),
     configuration: HoldfastConfiguration = HoldfastConfiguration(),
     _ body: (HoldfastService) async throws -> Result
 ) async throws -> Result {
-    let service = try HoldfastService(url: url, logger: logger, clock: clock, configuration: configuration)
+    let service = try HoldfastService(
+        url: url,
+        cachesURL: cachesURL,
+        logger: logger,
+        metrics: metrics,
+        clock: clock,
+        configuration: configuration
+    )
     return try await withHoldfast(service, body)
-}
-
-/// Runs locks and jobs in one store, and shared caches in another one, during a closure.
-///
-/// ```swift
-/// try await withHoldfast(url: "zookeeper://z1,z2,z3/locks", cachesURL: "redis://cache") { holdfast in
-///     try await holdfast.locks.withLock("nightly") { _ in try await report() }
-/// }
-/// ```
-///
-/// - Parameters:
-///   - url: The URL of the locks and jobs.
-///   - cachesURL: The URL of shared caches, sessions and the reports for operators; `nil` for the same store.
-///   - logger: Gets the log of locks, jobs and caches. Without one, failures go to standard error.
-///   - configuration: Settings and further observers.
-///   - body: The work. It runs in a child task, in the caller's isolation.
-/// - Returns: The result of the work.
-/// - Throws: As ``withHoldfast(url:logger:clock:configuration:_:)``.
-public func withHoldfast<Result>(
-    url: String,
-    cachesURL: String?,
-    logger: ServiceLogger? = nil,
-    configuration: HoldfastConfiguration = HoldfastConfiguration(),
-    _ body: (HoldfastService) async throws -> Result
-) async throws -> Result {
-    let service = try HoldfastService(url: url, cachesURL: cachesURL, logger: logger, configuration: configuration)
-    return try await withHoldfast(service, body)
-}
-
-/// Runs locks and caches during a closure, as ``withHoldfast(url:logger:clock:configuration:_:)`` does.
-public func withHoldfast<Result>(
-    url: String,
-    configuration: HoldfastConfiguration = HoldfastConfiguration(),
-    _ body: (HoldfastService) async throws -> Result
-) async throws -> Result {
-    try await withHoldfast(url: url, logger: nil, configuration: configuration, body)
 }

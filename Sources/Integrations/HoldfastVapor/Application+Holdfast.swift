@@ -22,33 +22,23 @@ extension Application {
 
     /// Starts Holdfast in a PostgreSQL database, with the application's logger.
     ///
-    /// Metrics go to `MetricsSystem` if that has been bootstrapped, unless the configuration has observers for them.
-    ///
     /// - Parameters:
     ///   - url: The URL of the database, or `memory:`. By default it is `DATABASE_URL`, or else is made of the variables
     ///     of Vapor's template, such as `DATABASE_HOST`. If it requires TLS, the server is verified, as Fluent does.
-    ///   - configuration: Settings and further observers.
-    /// - Throws: `LockError` when the URL is invalid or the server refuses this program, but not if it is down.
-    public func useHoldfast(url: String? = nil, configuration: HoldfastConfiguration = HoldfastConfiguration())
-        async throws
-    {
-        let factory = MetricsSystem.factory
-        let isWanted = !(factory is NOOPMetricsHandler) && !configuration.hasMetrics
-        try await self.useHoldfast(self.service(at: url, metrics: isWanted ? factory : nil, with: configuration))
-    }
-
-    /// Starts Holdfast in a PostgreSQL database, with the application's logger and with metrics.
-    ///
-    /// - Parameters:
-    ///   - url: The URL of the database; see `useHoldfast(url:configuration:)`.
-    ///   - metrics: Gets the metrics of locks, jobs and caches, such as a `PrometheusMetrics`.
+    ///   - metrics: Gets the metrics of locks, jobs and caches, such as a `PrometheusMetrics`. By default they go to
+    ///     `MetricsSystem` if that has been bootstrapped, unless the configuration has observers for them.
     ///   - configuration: Settings and further observers.
     /// - Throws: `LockError` when the URL is invalid or the server refuses this program, but not if it is down.
     public func useHoldfast(
         url: String? = nil,
-        metrics: any MetricsFactory,
+        metrics: (any MetricsFactory)? = nil,
         configuration: HoldfastConfiguration = HoldfastConfiguration()
-    ) async throws {
+    )
+        async throws
+    {
+        let factory = MetricsSystem.factory
+        let isWanted = !(factory is NOOPMetricsHandler) && !configuration.hasMetrics
+        let metrics = metrics ?? (isWanted ? factory : nil)
         try await self.useHoldfast(self.service(at: url, metrics: metrics, with: configuration))
     }
 

@@ -45,7 +45,8 @@ final class Examinee: Sendable {
         self.followed = try cache(.followed)
         let feed = PostgresChangeFeed(try PostgresPool(url: order.database), watching: ["product"])
         try holdfast.follow(feed, invalidating: [self.followed])
-        try holdfast.schedule(Resource(escaping: order.prefix + order.name), .interval(.seconds(1))) { [runsOfJob] _ in
+        try holdfast.schedule(Resource(escaping: order.prefix + order.name), every: .interval(.seconds(1))) {
+            [runsOfJob] _ in
             runsOfJob.increment()
         }
     }

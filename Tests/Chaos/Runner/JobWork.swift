@@ -55,7 +55,7 @@ struct JobWork: Sendable {
                 try await self.locks.runScheduled(
                     self.name,
                     every: .interval(.seconds(interval)),
-                    lease: Self.lease
+                    options: ScheduleOptions(lease: Self.lease)
                 ) {
                     let job = Self.job(of: self.name, at: $0.time)
                     finished.yield((job, try await self.perform(job, under: $0.lease, for: 0...1500), $0.lease))

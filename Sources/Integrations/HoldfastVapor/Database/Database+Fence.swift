@@ -26,18 +26,13 @@ extension Database {
     /// throws, and the transaction is rolled back. If the connection closes, the work is cancelled, and the call throws
     /// once the work has returned.
     ///
+    /// Without `isolation`, the transaction has the level of the session.
+    ///
     /// - Throws: The error of the work or of the database; `LockError` with code `lost`, or with code `invalidArgument`
     ///   inside `transaction` or `withConnection`.
-    public func transaction<Result>(fencedBy lease: Lease, _ work: (any Database) async throws -> Result) async throws
-        -> Result
-    {
-        try await self.transaction(fencedBy: lease, isolation: nil, work)
-    }
-
-    /// Runs a fenced transaction at an isolation level, or at that of the session for `nil`.
     public func transaction<Result>(
         fencedBy lease: Lease,
-        isolation: TransactionIsolation?,
+        isolation: TransactionIsolation? = nil,
         _ work: (any Database) async throws -> Result
     ) async throws -> Result {
         try await TransactionOperation.run(on: self, at: isolation) { database in
@@ -58,16 +53,9 @@ extension Database {
     }
 
     /// Runs the one fenced transaction that completes the work of `once`; see `Lease.fenceAndComplete`.
-    public func transaction<Result>(completing lease: Lease, _ work: (any Database) async throws -> Result) async throws
-        -> Result
-    {
-        try await self.transaction(completing: lease, isolation: nil, work)
-    }
-
-    /// Completes the work of `once` at an isolation level, or at that of the session for `nil`.
     public func transaction<Result>(
         completing lease: Lease,
-        isolation: TransactionIsolation?,
+        isolation: TransactionIsolation? = nil,
         _ work: (any Database) async throws -> Result
     ) async throws -> Result {
         var hasCompleted = false
@@ -93,6 +81,9 @@ extension Database {
     ///
     /// - Parameters:
     ///   - request: The request.
+    ///   - leases: Locks that the handler has taken, which must be held too, with a key or without.
+    ///   - status: The status of the response, or `nil` for that of the work's result. One that the handler sets after
+    ///     the commit does not count, because the response is stored by then.
     ///   - isolation: The isolation level, or `nil` for that of the session.
     ///   - work: Returns the content or the response, which must be no stream.
     /// - Returns: The response, for the handler to return.
@@ -100,56 +91,10 @@ extension Database {
     ///   the request has a key and its route no middleware for it.
     public func transaction(
         completing request: Request,
-        isolation: TransactionIsolation? = nil,
-        _ work: (any Database) async throws -> some AsyncResponseEncodable
-    ) async throws -> Response {
-        try await self.transaction(completing: request, isolation: isolation, leases: [], status: nil, work: work)
-    }
-
-    /// Completes a request with a response that has a status such as 201; see `transaction(completing:isolation:_:)`.
-    ///
-    /// A status that the handler sets after the commit does not count, because the response is stored by then.
-    public func transaction(
-        completing request: Request,
-        status: HTTPResponseStatus,
-        isolation: TransactionIsolation? = nil,
-        _ work: (any Database) async throws -> some AsyncResponseEncodable
-    ) async throws -> Response {
-        try await self.transaction(completing: request, isolation: isolation, leases: [], status: status, work: work)
-    }
-
-    /// Completes a request in a transaction that also commits only while some locks are held, with a key or without.
-    ///
-    /// - Parameters:
-    ///   - request: The request.
-    ///   - leases: The locks that the handler has taken.
-    ///   - status: The status of the response, or `nil` for that of the work's result.
-    ///   - isolation: The isolation level, or `nil` for that of the session.
-    ///   - work: Returns the content or the response, which must be no stream.
-    /// - Returns: The response, for the handler to return.
-    /// - Throws: As `transaction(completing:isolation:_:)`.
-    public func transaction(
-        completing request: Request,
         fencedBy leases: Lease...,
         status: HTTPResponseStatus? = nil,
         isolation: TransactionIsolation? = nil,
         _ work: (any Database) async throws -> some AsyncResponseEncodable
-    ) async throws -> Response {
-        try await self.transaction(
-            completing: request,
-            isolation: isolation,
-            leases: leases,
-            status: status,
-            work: work
-        )
-    }
-
-    private func transaction(
-        completing request: Request,
-        isolation: TransactionIsolation?,
-        leases: [Lease],
-        status: HTTPResponseStatus?,
-        work: (any Database) async throws -> some AsyncResponseEncodable
     ) async throws -> Response {
         let state = request.keyState
         await state?.prepareCommit()

@@ -55,38 +55,16 @@ extension LockService {
     /// - Parameters:
     ///   - name: The name of the job, the same on all hosts.
     ///   - schedule: The times, the same on all hosts.
-    ///   - missed: What to do about times at which no process could run the job.
-    ///   - lease: The lease of the job's lock, after which the run of a dead process starts again; `nil` for the
-    ///     configured lease.
-    ///   - work: The job. It is cancelled before the lock can pass to another process.
-    /// - Throws: ``LockError`` at once if the store cannot keep the lease or the records, or refuses the first request;
-    ///   and when the lock service has stopped.
-    public func runScheduled(
-        _ name: Resource,
-        every schedule: Schedule,
-        missed: MissedRuns = .runRecent,
-        lease: Duration? = nil,
-        _ work: @escaping @Sendable (ScheduledRun) async throws -> Void
-    ) async throws {
-        try await self.runScheduled(name, every: schedule, options: ScheduleOptions(missed: missed, lease: lease), work)
-    }
-
-    /// Runs a job at the times of a schedule, once for each time among all processes that use the same name.
-    ///
-    /// The same as ``runScheduled(_:every:missed:lease:_:)``, with further settings.
-    ///
-    /// - Parameters:
-    ///   - name: The name of the job, the same on all hosts.
-    ///   - schedule: The times, the same on all hosts.
     ///   - options: The time limit of a run, whether to continue after a failed one, and the other settings.
     ///   - work: The job. It is cancelled before the lock can pass to another process.
-    /// - Throws: ``LockError`` if the store refuses the first request or the service has stopped. Without
+    /// - Throws: ``LockError`` at once if the store cannot keep the lease or the records, or refuses the first request;
+    ///   and when the lock service has stopped. Without
     ///   ``ScheduleOptions/continuesAfterFailure``, also the error of the job, or ``LockError`` with code
     ///   ``LockError/Code/lost`` for a run that reached its time limit.
     public func runScheduled(
         _ name: Resource,
         every schedule: Schedule,
-        options: ScheduleOptions,
+        options: ScheduleOptions = ScheduleOptions(),
         _ work: @escaping @Sendable (ScheduledRun) async throws -> Void
     ) async throws {
         try await self.job(name, every: schedule, options: options).run(work)

@@ -57,7 +57,11 @@ struct Ledger {
 
     func addJobs(ofRelease release: Int) throws {
         for (job, interval) in Shop.jobs(inRelease: release) {
-            try self.holdfast.schedule("\(job)", .interval(.seconds(interval)), missed: .runLast, atMost: .seconds(8)) {
+            try self.holdfast.schedule(
+                "\(job)",
+                every: .interval(.seconds(interval)),
+                options: ScheduleOptions(missed: .runLast, atMost: .seconds(8))
+            ) {
                 run in
                 try await Task.sleep(for: .milliseconds(500))
                 try await self.commit(run)
@@ -76,8 +80,8 @@ struct Ledger {
     /// Adds the replica's own job, and one that leaves its transaction open when `lost_connection` has a new row.
     func addJobsOfBackOffice(replica: Int, databaseURL url: String) throws {
         let schedule = try Schedule.interval(.seconds(Shop.intervalOfBackOffice))
-        try self.holdfast.schedule("\(Shop.job(ofReplica: replica))", schedule) { try await self.commit($0) }
-        try self.holdfast.schedule("\(Shop.exportJob)", schedule) { run in
+        try self.holdfast.schedule("\(Shop.job(ofReplica: replica))", every: schedule) { try await self.commit($0) }
+        try self.holdfast.schedule("\(Shop.exportJob)", every: schedule) { run in
             if try await self.database.query("SELECT 1 FROM lost_connection WHERE NOT has_happened").isEmpty {
                 return try await self.commit(run)
             }

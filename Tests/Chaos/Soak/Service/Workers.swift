@@ -16,7 +16,7 @@ struct Workers: Service {
         self.summaries = try holdfast.caches.sharedCache("summaries", of: Int.self, keyedBy: UUID.self) {
             $0.options.timeToLive = .seconds(Shop.timeToLive)
         }
-        try holdfast.schedule("shop/upload", .interval(.seconds(4))) { run in
+        try holdfast.schedule("shop/upload", every: .interval(.seconds(4))) { run in
             // A task of its own ignores the cancellation, as `EventLoopFuture.get()` does. No fence protects the effect.
             let upload = Task {
                 try await Task.sleep(for: .seconds(3))

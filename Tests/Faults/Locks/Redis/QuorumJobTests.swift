@@ -67,7 +67,11 @@ struct QuorumJobTests {
             try await locks.acquire("job").release(after: .seconds(300))
             #expect(try #require(await locks.holders(of: "job").first?.remaining) > .seconds(200))
             let error = await #expect(throws: LockError.self) {
-                try await locks.runScheduled("job", every: .cron("0 0 29 2 *"), lease: .seconds(3)) { _ in }
+                try await locks.runScheduled(
+                    "job",
+                    every: .cron("0 0 29 2 *"),
+                    options: ScheduleOptions(lease: .seconds(3))
+                ) { _ in }
             }
             #expect(error?.code == .invalidArgument)
         }

@@ -40,7 +40,7 @@ struct ServiceJobTests {
         configuration.caches.sweepInterval = .seconds(60)
         try await withHoldfast(url: "memory:", clock: clock, configuration: configuration) { holdfast in
             let days = try holdfast.caches.sharedCache("days", of: Date.self, keyedBy: Int.self)
-            try holdfast.schedule("nightly", .cron("0 3 * * *")) { run in
+            try holdfast.schedule("nightly", every: .cron("0 3 * * *")) { run in
                 try await clock.sleep(for: .seconds(3600))
                 let loaded = try await days.value(for: 1, timeToLive: .seconds(30 * 3600)) { run.time }
                 self.steps.add("\(run.time.formatted(.iso8601).prefix(13)) \(loaded == run.time)")
@@ -116,7 +116,7 @@ struct ServiceJobTests {
             }.value
             self.steps.add("cleaned up with \(value)")
         }
-        #expect(throws: LockError.self) { try holdfast.schedule("leader", .interval(.seconds(1))) { _ in } }
+        #expect(throws: LockError.self) { try holdfast.schedule("leader", every: .interval(.seconds(1))) { _ in } }
         #expect(throws: LockError.self) { try holdfast.lead("short", lease: .zero) { _ in } }
         try await holdfast.start()
         await self.clock.elapse(.seconds(1))
@@ -159,7 +159,7 @@ struct ServiceJobTests {
         try simulate { clock in
             let holdfast = try HoldfastService(url: "memory:", clock: clock)
             let query = Task.simulated { try await clock.sleep(for: .seconds(seconds)) }
-            try holdfast.schedule("job", .interval(.seconds(5))) { _ in try await query.value }
+            try holdfast.schedule("job", every: .interval(.seconds(5))) { _ in try await query.value }
             try await withHoldfast(holdfast) { _ in await clock.elapse(.seconds(1)) }
             #expect(clock.elapsed < .seconds(30))
             let state = try #require(try await holdfast.locks.jobs().first?.state)
@@ -172,7 +172,7 @@ struct ServiceJobTests {
     @Test("A test runs a fenced job now, and lets a month pass")
     func runNow() async throws {
         try await withHoldfast(url: "memory:", clock: self.clock) { holdfast in
-            try holdfast.schedule("monthly", .cron("0 3 L * *")) { run in
+            try holdfast.schedule("monthly", every: .cron("0 3 L * *")) { run in
                 try await run.lease.fenceAndComplete { self.steps.add($0) }
                 self.steps.add(run.time.formatted(.iso8601))
                 if self.steps.all.count == 1 { throw Broken() }
@@ -197,7 +197,7 @@ struct ServiceJobTests {
             try await lease.fenceAndComplete { _ in }
         }
         try await withHoldfast(url: "memory:") { holdfast in
-            try holdfast.schedule("job", .cron("0 3 1 1 *")) { try await twice($0.lease) }
+            try holdfast.schedule("job", every: .cron("0 3 1 1 *")) { try await twice($0.lease) }
             #expect(await lockErrorCode { try await holdfast.runJob("job") } == .fenced)
             #expect(
                 await lockErrorCode { _ = try await holdfast.locks.once("a", keptFor: .seconds(60), twice) } == .fenced
@@ -213,7 +213,7 @@ struct ServiceJobTests {
         let logger = Logger(label: "test") { _ in log }
         let service = try HoldfastService(url: "memory:", logger: logger, metrics: metrics, clock: self.clock)
         try await withHoldfast(service) { holdfast in
-            try holdfast.schedule("job", .interval(.seconds(3600))) { _ in throw Broken() }
+            try holdfast.schedule("job", every: .interval(.seconds(3600))) { _ in throw Broken() }
             try holdfast.lead("leader") { _ in
                 try await self.clock.sleep(for: .seconds(3000))
                 throw Broken()
@@ -233,10 +233,10 @@ struct ServiceJobTests {
         let user = try sandbox.makeUser(["~*health*", "~hfc:*", "~hf:o:*", "allchannels", "+@all"])
         let url = sandbox.url(as: "\(user):\(RedisSandbox.password)")
         let early = try HoldfastService(url: url)
-        try early.schedule("job", .cron("0 3 * * *")) { _ in }
+        try early.schedule("job", every: .cron("0 3 * * *")) { _ in }
         #expect(await #expect(throws: LockError.self) { try await early.run() }?.code == .storeRefused)
         try await withHoldfast(url: url) { holdfast in
-            try holdfast.schedule("job", .cron("0 3 * * *")) { _ in }
+            try holdfast.schedule("job", every: .cron("0 3 * * *")) { _ in }
             try await eventually { !holdfast.locks.backgroundFailures.isEmpty }
         }
     }
@@ -285,7 +285,9 @@ struct ServiceJobTests {
             let cache = try holdfast.caches.sharedCache("c", of: Int.self, keyedBy: Int.self)
             let local = try holdfast.caches.cache("local", of: Int.self, keyedBy: Int.self)
             parts = Parts(caches: holdfast.caches, locks: holdfast.locks, memory: cache.memory)
-            try holdfast.schedule("job", .interval(.seconds(1))) { _ in try await holdfast.caches.invalidate(tag: "t") }
+            try holdfast.schedule("job", every: .interval(.seconds(1))) { _ in
+                try await holdfast.caches.invalidate(tag: "t")
+            }
             _ = try await local.value(for: 1) { try await cache.value(for: 1, tags: ["t"]) { 1 } }
             _ = try cache.remove(1, after: .seconds(3600))
         }

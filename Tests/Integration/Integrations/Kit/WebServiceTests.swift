@@ -55,9 +55,9 @@ struct WebServiceTests {
     @Test func `held jobs begin with their release`() async throws {
         let runs = Collector<String>()
         try await withHoldfast(url: "memory:") { holdfast in
-            try holdfast.schedule("free", .interval(.seconds(1))) { _ in runs.append("free") }
+            try holdfast.schedule("free", every: .interval(.seconds(1))) { _ in runs.append("free") }
             holdfast.holdJobs()
-            try holdfast.schedule("held", .interval(.seconds(1))) { _ in runs.append("held") }
+            try holdfast.schedule("held", every: .interval(.seconds(1))) { _ in runs.append("held") }
             try await eventually { runs.values.count >= 2 }
             #expect(!runs.values.contains("held"))
             holdfast.releaseJobs()

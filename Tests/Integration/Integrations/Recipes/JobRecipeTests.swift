@@ -26,13 +26,13 @@ import Foundation
     func aReplicaRestartsTheRunOfOneThatShutsDown(store: Replicas.Store) async throws {
         try await Replicas.run(on: store) { replicas in
             let (effects, often) = (Effects(), try Schedule.interval(.seconds(60)))
-            try replicas.first.schedule("shop/report", often) { run in
+            try replicas.first.schedule("shop/report", every: often) { run in
                 effects.add("first \(run.time)")
                 try await effects.wait(for: "the cancellation")
             }
             try await eventually { !effects.all.isEmpty }
             await replicas.first.shutDown()
-            try replicas.second.schedule("shop/report", often) { effects.add("second \($0.time)") }
+            try replicas.second.schedule("shop/report", every: often) { effects.add("second \($0.time)") }
             try await eventually { effects.all.count > 1 }
             #expect(effects.all[1].dropFirst(7) == effects.all[0].dropFirst(6))
         }

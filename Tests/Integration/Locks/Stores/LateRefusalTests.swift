@@ -25,7 +25,7 @@ struct LateRefusalTests {
         let holdfast = HoldfastService(locks: locks, caches: try CacheService())
         let terms = Collector<FencingToken>()
         try holdfast.lead("leader") { terms.append($0.token) }
-        try holdfast.schedule("job", .cron("0 3 1 1 *")) { _ in }
+        try holdfast.schedule("job", every: .cron("0 3 1 1 *")) { _ in }
         try await withHoldfast(holdfast) { _ in
             proxy.pass()
             try await eventually { locks.backgroundFailures.count { $0.error.code == .storeRefused } == 2 }

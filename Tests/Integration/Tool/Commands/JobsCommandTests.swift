@@ -49,7 +49,7 @@ struct JobsCommandTests {
         defer { TemporaryDirectory.remove(files) }
         let times = Collector<String>()
         try await withHoldfast(url: "sqlite:\(files)/locks.db") { holdfast in
-            try holdfast.schedule("leap", .cron("0 3 29 2 *")) { run in
+            try holdfast.schedule("leap", every: .cron("0 3 29 2 *")) { run in
                 times.append("\(run.time)")
                 if times.values.count != 2 { throw Broken() }
             }

@@ -77,10 +77,10 @@ struct TransactionTests {
     @Test(arguments: [nil, "memory:"])
     func `a second completion throws in a test, but not after a rollback or a fence`(store: String?) async throws {
         try await self.shop.withApp(store: store) { app in
-            try app.holdfast.schedule("twice", .cron("0 3 1 1 *")) { run in
+            try app.holdfast.schedule("twice", every: .cron("0 3 1 1 *")) { run in
                 for _ in 0..<3 { try await app.db.transaction(completing: run) { try await $0.pay() } }
             }
-            try app.holdfast.schedule("batches", .cron("0 3 1 1 *")) { run in
+            try app.holdfast.schedule("batches", every: .cron("0 3 1 1 *")) { run in
                 for _ in 0..<3 { try await app.db.transaction(fencedBy: run.lease) { try await $0.pay() } }
                 try? await app.db.transaction(completing: run) { _ in throw Abort(.conflict) }
                 try await app.db.transaction(completing: run) { try await $0.pay() }
@@ -94,7 +94,7 @@ struct TransactionTests {
 
     @Test func `an error after the commit is in the record and in the verdict`() async throws {
         try await self.shop.withApp { app in
-            try app.holdfast.schedule("twice", .cron("0 3 1 1 *")) { run in
+            try app.holdfast.schedule("twice", every: .cron("0 3 1 1 *")) { run in
                 for _ in 0..<3 { try await app.db.transaction(completing: run) { try await $0.pay() } }
             }
             let run = try await self.run("twice", of: app)
@@ -106,7 +106,7 @@ struct TransactionTests {
 
     @Test func `the record of a failed job has the SQLSTATE, and only the log has values`() async throws {
         try await self.shop.withApp { app in
-            try app.holdfast.schedule("bad", .cron("0 3 1 1 *")) { _ in
+            try app.holdfast.schedule("bad", every: .cron("0 3 1 1 *")) { _ in
                 try await app.db.run(sql: "INSERT INTO payment VALUES (4711)")
             }
             let error = try #require(await self.run("bad", of: app).error)
@@ -129,7 +129,7 @@ struct TransactionTests {
             defer { blocker.close() }
             _ = try await blocker.send("SELECT pg_advisory_lock(1)")
             for name: Resource in ["one", "two"] {
-                try app.holdfast.schedule(name, .cron("0 3 1 1 *")) { run in
+                try app.holdfast.schedule(name, every: .cron("0 3 1 1 *")) { run in
                     try await app.withDedicatedDB { db in
                         try await db.transaction(completing: run) {
                             try await $0.run(sql: "SELECT pg_advisory_xact_lock(1)")

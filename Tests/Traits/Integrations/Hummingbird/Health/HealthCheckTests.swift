@@ -35,7 +35,7 @@ struct HealthCheckTests {
         let holdfast = HoldfastService(locks: try LockService(store: self.store), caches: try CacheService())
         try await withHoldfast(holdfast) { holdfast in
             self.store.script.withLock { $0.beforeJobWrite = { throw LockError(.storeRefused, "canary") } }
-            try holdfast.schedule("nightly", .cron("0 3 * * *")) { _ in }
+            try holdfast.schedule("nightly", every: .cron("0 3 * * *")) { _ in }
             try await eventually { !holdfast.locks.backgroundFailures.isEmpty }
             let report = await HealthCheck(holdfast).report()
             #expect(report.status == .warn && !"\(report)".contains("canary"))

@@ -183,7 +183,11 @@ struct ScheduleFaultTests {
     func refusal() throws {
         try Bench.run { bench in
             let code = await lockErrorCode {
-                try await bench.locks.runScheduled("job", every: .interval(.seconds(9_000_000_000)), lease: .zero) {
+                try await bench.locks.runScheduled(
+                    "job",
+                    every: .interval(.seconds(9_000_000_000)),
+                    options: ScheduleOptions(lease: .zero)
+                ) {
                     _ in
                 }
             }
