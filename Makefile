@@ -30,7 +30,7 @@ UNCHECKED := $(foreach option,-sil-verify-none -disable-sil-ownership-verifier -
 	-disable-round-trip-debug-types,-Xswiftc -Xfrontend -Xswiftc $(option))
 # DEBUG_INFO=none compiles the tests sooner, and leaves backtraces without lines.
 DEBUG := $(if $(DEBUG_INFO),-debug-info-format $(DEBUG_INFO))
-# What tests are compiled with. RedisTLS brings BoringSSL, a quarter of the whole build: `make faults ONLY=tls`.
+# What tests are compiled with. TLS brings BoringSSL, a quarter of the whole build: `make faults ONLY=tls`.
 TRAITS := $(INDEX) $(UNCHECKED) $(DEBUG) --traits Logging,Metrics,Tracing,ServiceLifecycle,Postgres,ZooKeeper
 
 TESTS := $(TRAITS) --scratch-path "$(BUILD)"
@@ -43,7 +43,7 @@ build-and-test = $(COMPILE) .ci/quietly $(SWIFT) build $(1) --product holdfastPa
 ALSO ?=
 # What `make traits` tests: all traits, most of them with packages that nothing else needs.
 EXTRAS := --scratch-path "$(TRAITS_BUILD)" $(INDEX) $(UNCHECKED) $(DEBUG) \
-	--traits Logging,Metrics,Tracing,ServiceLifecycle,Postgres,ZooKeeper,Configuration,Macros,Hummingbird,HTTPClient,LZ4,Snappy,Zstd,Encryption,Protobuf,YAML,RedisTLS,ServerTLS
+	--traits Logging,Metrics,Tracing,ServiceLifecycle,Postgres,ZooKeeper,Configuration,Macros,Hummingbird,HTTPClient,LZ4,Snappy,Zstd,Encryption,Protobuf,YAML,TLS,ServerTLS
 
 # What `make sanitize` and `make fuzz` compile with: whole modules without optimisation, which compiles fastest.
 INSTRUMENTED := -c release -Xswiftc -Onone -Xswiftc -enable-testing -Xswiftc -gline-tables-only

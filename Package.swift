@@ -41,9 +41,8 @@ let package = Package(
         .trait(name: "Configuration", description: "HoldfastService(config:), with swift-configuration."),
         .trait(name: "Postgres", description: "postgres:// in HoldfastKit, with libpq."),
         .trait(name: "ZooKeeper", description: "zookeeper:// in HoldfastKit, with libzookeeper-mt."),
-        .trait(name: "TLS", description: "TLS to Redis, Memcached, NATS and Hazelcast.", enabledTraits: ["RedisTLS"]),
-        .trait(name: "RedisTLS", description: "The same as TLS, with swift-nio-ssl, which compiles BoringSSL."),
-        .trait(name: "ServerTLS", description: "TLS of holdfast-serve.", enabledTraits: ["Hummingbird", "RedisTLS"]),
+        .trait(name: "TLS", description: "TLS to Redis, Memcached, NATS and Hazelcast, with swift-nio-ssl."),
+        .trait(name: "ServerTLS", description: "TLS of holdfast-serve.", enabledTraits: ["Hummingbird", "TLS"]),
         .trait(name: "Macros", description: "@Cached and @Locked of HoldfastMacros, with swift-syntax."),
         .trait(name: "Hummingbird", description: "Middleware and the server.", enabledTraits: ["ServiceLifecycle"]),
         .trait(
@@ -100,7 +99,7 @@ let encryption = use("Crypto", "_CryptoExtras", from: "swift-crypto", if: "Encry
 let signatures = use("Crypto", from: "swift-crypto", if: "Encryption")
 let grdb = use("GRDB", from: "GRDB.swift")
 let nio = use("NIOCore", "NIOPosix", from: "swift-nio")
-let tls = use("NIOSSL", from: "swift-nio-ssl", if: "RedisTLS")
+let tls = use("NIOSSL", from: "swift-nio-ssl", if: "TLS")
 let protobuf = use("SwiftProtobuf", from: "swift-protobuf", if: "Protobuf")
 let yams = use("Yams", from: "Yams", if: "YAML")
 let logging = use("Logging", from: "swift-log", if: "Logging")

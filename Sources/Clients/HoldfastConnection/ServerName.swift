@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if RedisTLS
+#if TLS
 import NIOCore
 import NIOSSL
 

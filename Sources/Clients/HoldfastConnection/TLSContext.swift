@@ -2,7 +2,7 @@
 
 package import NIOCore
 
-#if RedisTLS
+#if TLS
 import NIOSSL
 import Synchronization
 #endif
@@ -14,7 +14,7 @@ package struct TLSProblem: Error, CustomStringConvertible {
     package var isUnsupported = false
 }
 
-#if RedisTLS
+#if TLS
 /// Adds TLS to the connections of any client, Redis included.
 ///
 /// Each connection uses the files as they are then. While they cannot be used, as in the middle of their renewal, it

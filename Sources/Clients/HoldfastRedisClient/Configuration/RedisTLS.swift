@@ -4,7 +4,7 @@ import HoldfastConnection
 
 /// The TLS settings of a connection to Redis.
 ///
-/// Connections use TLS 1.2 or later. TLS needs the package trait `RedisTLS`. The files are read again for each connection.
+/// Connections use TLS 1.2 or later. TLS needs the package trait `TLS`. The files are read again for each connection.
 public struct RedisTLS: Sendable, Hashable {
     /// How the certificate of the server is verified.
     public enum Verification: String, Sendable, Hashable {

@@ -9,7 +9,7 @@ import HoldfastTesting
 import RedisTestSupport
 import Testing
 
-#if RedisTLS
+#if TLS
 /// Encrypted ways to a cache.
 @Suite("A cache over TLS", .fault, .timeLimit(.minutes(5)))
 struct CacheTLSTests {

@@ -8,7 +8,7 @@ import HoldfastTesting
 import RedisTestSupport
 import Testing
 
-#if RedisTLS
+#if TLS
 /// Encrypted ways to a server.
 @Suite("Locks over TLS", .fault, .timeLimit(.minutes(5)))
 struct LockTLSTests {

@@ -7,7 +7,7 @@ import HoldfastTesting
 import RedisTestSupport
 import Testing
 
-#if RedisTLS
+#if TLS
 @Suite("RedisLockStore keeps the contract over TLS, with the minimum permissions", .fault, .timeLimit(.minutes(5)))
 struct RedisTLSStoreContractTests {
     @Test(arguments: StoreContract.cases)

@@ -49,7 +49,7 @@ import Testing
     }
 
     @Test func `TLS that cannot be set up creates no client`() throws {
-        #if RedisTLS
+        #if TLS
         let reason = "ca= names a file that is missing"
         #else
         let reason = "build with the package trait TLS"

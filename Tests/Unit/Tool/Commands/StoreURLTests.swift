@@ -95,7 +95,7 @@ struct StoreURLTests {
             let store = try StoreURL(url)
             #expect(store.description == shown)
             #expect(store.text == url)
-            #if !RedisTLS
+            #if !TLS
             if url.hasPrefix("rediss") { continue }
             #endif
             #expect(try StoreFactory.make(store).capabilities.name == "redis")
