@@ -5,14 +5,11 @@ import HoldfastPostgresClient
 
 /// The tables and functions that the tier, the bus and the feed share.
 enum CacheSchema {
-    /// The functions by which versions 2 and 3 are known.
-    static let version2 = "cache_receive_v2"
-    static let version3 = "cache_claim_v3"
     static let script = PostgresScript(
         steps: [
             .init(marker: "cache_swap_v1", files: [PackageResources.tables1_sql]),
-            .init(marker: version2, files: [PackageResources.tables2_sql]),
-            .init(marker: version3, files: [PackageResources.tables3_sql]),
+            .init(marker: "cache_receive_v2", files: [PackageResources.tables2_sql]),
+            .init(marker: "cache_claim_v3", files: [PackageResources.tables3_sql]),
         ],
         functions: [
             PackageResources.entries_sql, PackageResources.upkeep_sql, PackageResources.messages_sql,
@@ -49,28 +46,23 @@ extension PostgresPool {
     func call(_ function: String, binding parameters: [String] = [], in turn: PostgresTurn? = nil)
         async throws(PostgresFailure) -> [String]
     {
-        try await self.call(of: CacheSchema.script, priority: .cache, turn: turn) { _ in
-            PostgresStatement(function + CacheSchema.withoutFlush, binding: parameters)
-        }
+        try await self.call(
+            PostgresStatement(function + CacheSchema.withoutFlush, binding: parameters),
+            of: CacheSchema.script,
+            priority: .cache,
+            turn: turn
+        )
     }
 
-    /// Returns the rows of the newest installed version of `cache_receive`.
+    /// Returns the rows of `cache_receive_v2`.
     func receive(_ topic: String, after cursor: String) async throws(PostgresFailure) -> [String] {
         // Constants cost the server less than parameters, and these are no secrets.
         let arguments = "\(topic.sqlLiteral)::text, \(cursor.sqlLiteral)::text"
-        return try await self.call(of: CacheSchema.script, priority: .cache) {
-            let version = $0.has(CacheSchema.version2) ? 2 : 1
-            return PostgresStatement("cache_receive_v\(version)(\(arguments))\(CacheSchema.withoutFlush)")
-        }
+        return try await self.call("cache_receive_v2(\(arguments))")
     }
 
-    /// Returns whether the caches are migrated, which can happen at any time.
-    func hasCacheVersion2() async throws -> Bool {
-        try await self.reporting { try await self.installation(of: CacheSchema.script).has(CacheSchema.version2) }
-    }
-
-    /// Whether the caches were last seen with claims and tags in their tables.
-    var hasCacheVersion3: Bool { self.lastInstallation(of: CacheSchema.script)?.has(CacheSchema.version3) == true }
+    /// Whether a call has found the tables, which those who only look must not create.
+    var hasCaches: Bool { self.lastInstallation(of: CacheSchema.script) != nil }
 
     /// Does work with the database, and throws its failure as that of a cache.
     func reporting<Reply>(_ work: () async throws -> Reply) async throws -> Reply {

@@ -57,7 +57,6 @@ final class EntrySweeper: Sendable {
 
     /// Evicts some entries and searches one page, and returns the pause before the next step.
     func step(planning: Bool) async throws -> Duration {
-        guard try await self.pool.hasCacheVersion2() else { return Self.idlePause }
         let isEvicting = try await self.evict()
         if planning { _ = try await self.call("cache_plan_sweeps_v2()") }
         let pause = try await self.search()
@@ -66,7 +65,7 @@ final class EntrySweeper: Sendable {
 
     /// Reports what this process has written, and evicts until the entries are within the limit.
     func enforceLimit() async throws {
-        guard self.written.load(ordering: .relaxed) > 0, try await self.pool.hasCacheVersion2() else { return }
+        guard self.written.load(ordering: .relaxed) > 0 else { return }
         // Other programs may go on writing.
         let end = ContinuousClock.now + self.pool.settings.timeout
         while try await self.evict(), .now < end { try await Task.sleep(for: Self.busyPause) }

@@ -21,7 +21,7 @@ struct EntryTable: KeyValueStore, TagArchive {
     let deadlines: SwapDeadlines
 
     var timeResolution: Duration { .milliseconds(1) }
-    var tagArchive: (any TagArchive)? { self.pool.hasCacheVersion3 ? self : nil }
+    var tagArchive: (any TagArchive)? { self }
 
     init(in pool: PostgresPool) {
         self.pool = pool
@@ -54,8 +54,7 @@ struct EntryTable: KeyValueStore, TagArchive {
 
     func get(_ names: [String]) async throws -> [KeyValueItem] {
         guard !names.isEmpty else { return [] }
-        let verb = self.pool.hasCacheVersion3 ? "tagged" : "get"
-        return try zip(names, try await self.read(names.map { "\(verb)\t\($0)" })).map(Self.item(named:in:))
+        return try zip(names, try await self.read(names.map { "tagged\t\($0)" })).map(Self.item(named:in:))
     }
 
     /// Reads the versions of entries, and the whole last item; see `KeyValueTier.readVersions`.

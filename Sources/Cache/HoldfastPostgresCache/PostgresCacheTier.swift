@@ -52,7 +52,7 @@ public final class PostgresCacheTier: CacheTier, CountingTier, ClaimingTier, Tag
         traits.durability = self
         return traits
     }
-    package var claims: (any TierClaimStore)? { self.pool.hasCacheVersion3 ? self.entryClaims : nil }
+    package var claims: (any TierClaimStore)? { self.pool.hasCaches ? self.entryClaims : nil }
     /// The schema.
     public var keyspace: String { "postgres/\(self.pool.settings.schema)" }
     /// The timeout of a round trip.
@@ -123,10 +123,6 @@ public final class PostgresCacheTier: CacheTier, CountingTier, ClaimingTier, Tag
     /// Reads as ``read(_:in:)`` does; the read of a load also claims the keys that have no entry.
     public func read(_ keys: [String], in namespace: String, for purpose: TierReadPurpose) async throws -> TierReading {
         if purpose == .versions {
-            // Before the migration nothing is confirmed, and each entry is read when it is used.
-            guard self.pool.hasCacheVersion3 else {
-                return TierReading(entries: keys.map { _ in .absent }, marks: TierMarks())
-            }
             return try await self.tier.readVersions(keys, in: namespace, by: self.table.versions)
         }
         guard let claimant = purpose.claimant else { return try await self.read(keys, in: namespace) }
@@ -141,7 +137,7 @@ public final class PostgresCacheTier: CacheTier, CountingTier, ClaimingTier, Tag
     }
 
     package func claimedKeys() async throws -> [ClaimedKey] {
-        self.pool.hasCacheVersion3 ? try await self.entryClaims.claimedKeys() : []
+        self.pool.hasCaches ? try await self.entryClaims.claimedKeys() : []
     }
 
     /// Writes entries, after reading them unless a load has just done so.
@@ -167,7 +163,6 @@ public final class PostgresCacheTier: CacheTier, CountingTier, ClaimingTier, Tag
     package func trimTags(in namespace: String, olderThan age: Duration, keepingAtMost count: Int) async throws
         -> Duration?
     {
-        guard self.pool.hasCacheVersion3 else { return nil }
         let call = "cache_trim_v3($1, interval '1 ms' * \(age.millisecondsRoundedUp)::float8, \(count)::bigint)"
         let rows = try await self.pool.reporting {
             try await self.pool.call(call, binding: [ItemName.start(of: namespace)])
@@ -185,7 +180,7 @@ public final class PostgresCacheTier: CacheTier, CountingTier, ClaimingTier, Tag
     package func countKeys(of namespace: String?, after cursor: String?) async throws -> KeyCountPage {
         var (page, others) = try await EntryInventory(pool: self.pool).count(namespace, after: cursor)
         for (name, counts) in try await self.tier.count(others) { page.counts[name, default: KeyCounts()].add(counts) }
-        guard cursor == nil, self.pool.hasCacheVersion3 else { return page }
+        guard cursor == nil else { return page }
         for (name, count) in try await EntryInventory(pool: self.pool).countTags(namespace) {
             page.counts[name, default: KeyCounts()].marks += count
         }

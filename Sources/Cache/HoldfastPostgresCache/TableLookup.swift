@@ -52,7 +52,7 @@ final class TableLookup: Sendable {
 
     /// Returns for each table a digest of all that its check depends on: its relatives, their names and their triggers.
     private func digests(of identities: [String]) async -> [String]? {
-        guard !identities.isEmpty, self.pool.lastInstallation(of: CacheSchema.script) != nil else { return nil }
+        guard !identities.isEmpty, self.pool.hasCaches else { return nil }
         let oids = identities.map { "\(UInt32($0) ?? 0)" }.joined(separator: ",")
         let query = """
             SELECT hash_array_extended(ARRAY(

@@ -159,8 +159,11 @@ extension PostgresPool {
         binding parameters: [String],
         in turn: PostgresTurn? = nil
     ) async throws(PostgresFailure) -> [String] {
-        try await self.call(of: ValueTable.script, priority: .cache, turn: turn) { _ in
-            PostgresStatement(function, binding: parameters)
-        }
+        try await self.call(
+            PostgresStatement(function, binding: parameters),
+            of: ValueTable.script,
+            priority: .cache,
+            turn: turn
+        )
     }
 }

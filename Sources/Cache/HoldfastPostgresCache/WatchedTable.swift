@@ -106,9 +106,11 @@ final class WatchedTable: Sendable {
     private func step() async throws -> String {
         let call = "cache_watch_v1(\(self.name.sqlLiteral)::pg_catalog.regclass)"
         return try await self.pool.reporting {
-            try await self.pool.call(of: CacheSchema.script, priority: .cache) { _ in
-                PostgresStatement(call, usesPathOfRole: true)
-            }
+            try await self.pool.call(
+                PostgresStatement(call, usesPathOfRole: true),
+                of: CacheSchema.script,
+                priority: .cache
+            )
         }.joined()
     }
 

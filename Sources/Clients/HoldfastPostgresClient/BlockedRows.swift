@@ -96,9 +96,12 @@ package final class BlockedRows: Sendable {
             String(max(1, Self.trialMilliseconds / samples.count)),
             samples.values.joined(separator: "\n"),
         ]
-        let replies = try await self.pool.call(of: script, installs: false, priority: self.priority) { _ in
-            PostgresStatement("\(script.subject)_blocked_v1($1, $2, $3)", binding: arguments)
-        }
+        let replies = try await self.pool.call(
+            PostgresStatement("\(script.subject)_blocked_v1($1, $2, $3)", binding: arguments),
+            of: script,
+            installs: false,
+            priority: self.priority
+        )
         let blocked = zip(samples.keys, replies).compactMap { $1 == "true" ? $0 : nil }
         self.state.withLock { state in
             if state.rows.count >= Self.maximumRows { state.rows = [] }

@@ -40,7 +40,7 @@ package struct PostgresInstallation: Sendable {
     }
 
     /// Whether the functions are those of this version, or of a later one.
-    package var hasFunctions: Bool { self.hasAllSteps && !self.defects.contains(where: \.needsDefinitions) }
+    var hasFunctions: Bool { self.hasAllSteps && !self.defects.contains(where: \.needsDefinitions) }
 
     /// Whether `unsafe.sql` has found a function, of whichever part.
     var hasUnsafeFunction: Bool { self.rows.contains("unsafe") }
@@ -53,7 +53,4 @@ package struct PostgresInstallation: Sendable {
         let descriptions = self.defects.prefix(3).map(\.description) + (self.defects.count > 3 ? ["and more"] : [])
         return descriptions.joined(separator: "; ")
     }
-
-    /// Returns whether the step with this marker has run.
-    package func has(_ marker: String) -> Bool { self.rows.contains(marker) }
 }

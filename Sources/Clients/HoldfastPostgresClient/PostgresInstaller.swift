@@ -5,8 +5,7 @@ import Synchronization
 
 /// Finds, installs, migrates and repairs the parts of Holdfast in the database of one pool.
 ///
-/// A migration is never a condition of a call. While it cannot run, callers use the version that is there, and the log
-/// gets a warning.
+/// Calls fail while the tables are those of an earlier version. Functions that differ only get a warning in the log.
 final class PostgresInstaller: Sendable {
     private struct Part {
         var installation: PostgresInstallation
@@ -189,23 +188,23 @@ extension PostgresPool {
     /// Calls a function of the schema.
     ///
     /// - Parameters:
+    ///   - call: The function with its arguments. Each argument that is no text needs its type, so that no overload is a
+    ///     better match.
     ///   - script: The part that it belongs to. It is looked for first, so that the server has no error to log.
     ///   - installs: Whether to install a missing part and migrate an outdated one, if the settings allow that.
     ///   - priority: Its rank in the wait for a connection.
     ///   - turn: The connection of that rank for which a batcher has already waited.
-    ///   - function: Returns the function with its arguments, or `nil` if the installed version has none. Each argument
-    ///     that is no text needs its type, so that no overload is a better match.
     /// - Returns: The rows.
     /// - Throws: The failure, after which it is unknown whether the call was committed.
     package func call(
+        _ call: PostgresStatement,
         of script: PostgresScript,
         installs: Bool = true,
         priority: PostgresPriority = .lock,
-        turn: PostgresTurn? = nil,
-        function: (PostgresInstallation) -> PostgresStatement?
+        turn: PostgresTurn? = nil
     ) async throws(PostgresFailure) -> [String] {
         let installs = installs && self.settings.installs
-        func select(_ call: PostgresStatement, in installation: PostgresInstallation) async throws(PostgresFailure)
+        func select(in installation: PostgresInstallation) async throws(PostgresFailure)
             -> [String]
         {
             let asksStart = call.onServer != nil && installation.tellsStart
@@ -224,8 +223,8 @@ extension PostgresPool {
         // A renewal has a deadline, so it leaves migrations to other calls.
         let known =
             priority == .renewal ? self.installer.last(script) : self.installer.known(script, installs: installs)
-        if let known, let call = function(known) {
-            do { return try await select(call, in: known) } catch {
+        if let known, known.hasAllSteps {
+            do { return try await select(in: known) } catch {
                 // The schema was dropped or restored from a backup of another version, or the right to ask was revoked.
                 guard error.isNotInstalled || error.deniesStartOfServer else { throw error }
             }
@@ -233,10 +232,18 @@ extension PostgresPool {
         // The look needs a connection too, and the pool may have only one.
         try turn?.end()
         let found = try await self.installer.look(for: script, in: self, installs: installs)
-        guard let call = function(found) else {
-            let cause = found.obstacle.map { " (\($0))" } ?? ""
-            throw PostgresFailure("the tables of Holdfast are not migrated\(cause)", state: "42883")
-        }
-        return try await select(call, in: found)
+        guard found.hasAllSteps else { throw self.outdated(found) }
+        return try await select(in: found)
+    }
+
+    /// The failure of a call to tables of an earlier version; it is a refusal unless a migration can still succeed.
+    private func outdated(_ found: PostgresInstallation) -> PostgresFailure {
+        let mayPass = self.settings.installs && found.canMigrate && found.obstacle?.isRefusal != true
+        let cause = found.obstacle.map { " (\($0))" } ?? ""
+        return PostgresFailure(
+            "the tables of Holdfast are those of an earlier version\(cause); run the output of "
+                + "`holdfast sql --schema \(self.settings.schema)` as their owner",
+            state: mayPass ? "55000" : "42P17"
+        )
     }
 }

@@ -33,7 +33,7 @@ public struct PostgresStatement: Sendable {
     /// Returns this call of a function, which also asks for its server; behind a pooler, that can change at any time.
     ///
     /// - Parameter onServer: Gets the start of the server before the rows are returned; `nil` if the role may not ask.
-    /// - Returns: The call, for `PostgresPool.call(of:)`.
+    /// - Returns: The call, for `PostgresPool.call(_:of:)`.
     package func reportingServer(to onServer: @escaping @Sendable (String?) -> Void) -> PostgresStatement {
         var statement = self
         statement.onServer = onServer

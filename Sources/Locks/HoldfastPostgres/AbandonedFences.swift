@@ -31,7 +31,6 @@ final class AbandonedFences: Sendable {
     func end(of blockers: [Holder], on resource: Resource) async -> Bool {
         // Only a fence keeps a grant that is over.
         guard blockers.contains(where: { $0.remaining == .zero && $0.heldFor ?? .zero >= Self.shortestGrace }),
-            self.pool.lastInstallation(of: LockSchema.script)?.has(LockSchema.version2) == true,
             self.claimLook(at: resource)
         else { return false }
         let text = PostgresScript.text(PackageResources.abandoned_sql, for: self.pool.settings.schema)

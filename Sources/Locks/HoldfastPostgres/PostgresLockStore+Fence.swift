@@ -12,9 +12,6 @@ extension PostgresLockStore: TransactionalStore {
     package var database: String { self.pool.description }
 
     package func fenceStatement(for grants: [Grant], recording record: CommitRecord?) throws(LockError) -> String {
-        guard self.pool.lastInstallation(of: LockSchema.script)?.hasFunctions == true else {
-            return try self.fenceBeforeMigration(for: grants, recording: record)
-        }
         let resources = grants.map { Hex.text(of: Array($0.resource.name.utf8)) }
         let tokens = grants.map { "\($0.fencingToken.rawValue)" }
         let command = record.map { LockCommand.complete(grants[0].resource, with: $0) } ?? ""
@@ -33,15 +30,24 @@ extension PostgresLockStore: TransactionalStore {
         if text.contains(Self.outsideMessage) {
             return LockError(.invalidArgument, Self.outsideMessage, underlying: error)
         }
+        if text.contains("lock_no_rows"), text.contains("does not exist") {
+            let command = "holdfast sql --schema \(self.pool.settings.schema)"
+            return LockError(
+                .storeRefused,
+                "the fence is not installed; run the output of `\(command)`",
+                underlying: error
+            )
+        }
         return text.contains(Self.repeatMessage) ? LockError(.fenced, Self.repeatMessage, underlying: error) : nil
     }
 
     package func blockingTransaction(of resource: Resource) async throws -> String? {
-        guard self.hasVersion3 else { return nil }
         do {
-            let sessions = try await self.pool.call(of: LockSchema.script, installs: false) { _ in
-                PostgresStatement("lock_blockers_v3($1)", binding: [resource.name])
-            }
+            let sessions = try await self.pool.call(
+                PostgresStatement("lock_blockers_v3($1)", binding: [resource.name]),
+                of: LockSchema.script,
+                installs: false
+            )
             return sessions.first { !$0.isEmpty }.map(LockReply.transaction)
         } catch {
             throw self.error(for: error)

@@ -16,9 +16,7 @@ extension PostgresLockStore: JobStore {
             let writes = batch.lines.contains("write\t")
             do throws(PostgresFailure) {
                 let call = PostgresStatement("job_run_v1(\(argument))").reportingServer { mailbox.note(server: $0) }
-                return try await pool.call(of: LockSchema.script, installs: writes, turn: batch.turn) {
-                    $0.has(LockSchema.jobs) ? call : nil
-                }
+                return try await pool.call(call, of: LockSchema.script, installs: writes, turn: batch.turn)
             } catch {
                 guard error.isNotInstalled, pool.settings.installs, !writes else { throw error }
                 return Array(repeating: "", count: batch.count)

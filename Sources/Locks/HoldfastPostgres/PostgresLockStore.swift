@@ -109,10 +109,9 @@ public final class PostgresLockStore: LockStore {
         self.jobCommands = Self.jobBatcher(on: pool, for: mailbox)
         self.reads = PostgresBatcher(in: pool, priority: .lock) { batch throws(PostgresFailure) in
             do throws(PostgresFailure) {
-                return try await pool.call(of: LockSchema.script, installs: false, turn: batch.turn) {
-                    PostgresStatement("lock_read_v\(LockSchema.version(of: $0))(\(batch.lines.sqlLiteral))")
-                        .reportingServer { mailbox.note(server: $0) }
-                }
+                let call = PostgresStatement("lock_read_v2(\(batch.lines.sqlLiteral))")
+                    .reportingServer { mailbox.note(server: $0) }
+                return try await pool.call(call, of: LockSchema.script, installs: false, turn: batch.turn)
             } catch {
                 guard error.isNotInstalled, pool.settings.installs else { throw error }
                 return Array(repeating: "", count: batch.count)
@@ -308,14 +307,12 @@ public final class PostgresLockStore: LockStore {
             do throws(PostgresFailure) {
                 // A program that only looks at locks creates no tables.
                 let rows = try await pool.call(
+                    PostgresStatement("lock_run_v2(\(arguments))").reportingServer { mailbox.note(server: $0) },
                     of: LockSchema.script,
                     installs: batch.count > 0,
                     priority: priority,
                     turn: batch.turn
-                ) {
-                    PostgresStatement("lock_run_v\(LockSchema.version(of: $0))(\(arguments))")
-                        .reportingServer { mailbox.note(server: $0) }
-                }
+                )
                 mailbox.deliver(rows.last ?? "")
                 return rows
             } catch {

@@ -171,7 +171,7 @@ extension StoreKind {
         }
     }
 
-    /// Starts the servers as they run in production: with ZooKeeper's usual timing, and no migration to come.
+    /// Starts the servers as they run in production: with ZooKeeper's usual timing, and no tables of workers.
     fileprivate func deployForProgress(in directory: String) async throws -> any Deployment {
         switch self {
         case .zookeeper: try await ZooKeeperDeployment(timing: .usual, disks: PreloadedLibrary(in: directory))

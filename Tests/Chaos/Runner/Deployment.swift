@@ -26,7 +26,7 @@ enum StoreKind: String, Sendable, CaseIterable {
         case .majority: try await MajorityDeployment(restartGuard: JobWork.lease, persistence: .snapshots)
         case .sentinel: try await SentinelDeployment()
         case .cluster: try await ClusterDeployment()
-        case .postgres, .pgbouncer: try await PostgresDeployment.beforeMigration(isPooled: self == .pgbouncer)
+        case .postgres, .pgbouncer: try await PostgresDeployment.withTables(isPooled: self == .pgbouncer)
         case .zookeeper: try await ZooKeeperDeployment()
         case .own: OwnDeployment()
         }
@@ -86,8 +86,6 @@ protocol Deployment {
     var ports: [UInt16] { get }
     /// The faults of the servers.
     var faults: [ServerFault] { get }
-    /// The change of the stored format, which happens once, in the middle of the faults.
-    var migration: ServerFault? { get }
     /// The files to keep after a violation.
     var logs: [String] { get }
     /// Returns the URL for a client that reaches the servers at these ports; `nil` for the user's own.
@@ -103,7 +101,6 @@ protocol Deployment {
 extension Deployment {
     var ports: [UInt16] { [] }
     var faults: [ServerFault] { [] }
-    var migration: ServerFault? { nil }
     var logs: [String] { [] }
 
     func tier(through ports: [UInt16]) -> String? { nil }

@@ -71,12 +71,9 @@ struct FaultInjector {
         let killsAtCommits = commits && !onlyRestarts ? CommitWork.kinds.map(Fault.killAtCommit) : []
         var next: [Fault] = []
         var (masters, settled) = (try await self.deployment.settle(), ContinuousClock.now)
-        var migration = self.deployment.migration
-        let middle = settled + settled.duration(to: end) / 2
-        while .now < end || migration != nil {
+        while .now < end {
             try await Task.sleep(for: self.generator.duration(in: .seconds(1) ... .seconds(2.5)))
             if next.isEmpty { next = (all + killsAtCommits).shuffled(using: &self.generator) }
-            if .now >= middle, let fault = migration.take() { next += killsAtCommits + [.servers(fault)] }
             let start = ContinuousClock.now
             let loss = try await self.cause(next.removeLast())
             let present = try await self.deployment.settle()

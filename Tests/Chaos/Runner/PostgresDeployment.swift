@@ -22,26 +22,15 @@ final class PostgresDeployment: Deployment {
         self.ports = isPooled ? self.poolers.map(\.port) : [self.primary.port, self.standby.port]
     }
 
-    /// Starts servers with version 1 of the tables, which the workers may not migrate yet.
-    static func beforeMigration(isPooled: Bool) async throws -> PostgresDeployment {
+    /// Starts servers with the tables of the workers.
+    static func withTables(isPooled: Bool) async throws -> PostgresDeployment {
         let deployment = try await PostgresDeployment(isPooled: isPooled, settings: [])
-        try await deployment.primary.installVersion1(withJobs: true)
-        try await deployment.primary.execute("REVOKE CREATE ON SCHEMA holdfast FROM app")
         try await deployment.primary.execute(CommitWork.tables, as: PostgresServer.role)
         return deployment
     }
 
     var logs: [String] {
         ([self.primary.process, self.standby.process] + self.poolers).map { "\($0.directory)/output.log" }
-    }
-
-    var migration: ServerFault? {
-        ServerFault(name: "the workers migrate the tables from version 1") { _, _ in
-            try await self.primary.execute("GRANT CREATE ON SCHEMA holdfast TO app")
-            try await require("the locks are migrated") {
-                try await self.primary.execute("SELECT to_regproc('holdfast.lock_run_v2') IS NOT NULL") == ["t"]
-            }
-        }
     }
 
     var faults: [ServerFault] {

@@ -107,6 +107,19 @@ package final class PostgresServer: Sendable {
         return try await session.send(statements)
     }
 
+    /// Asks for a lock through the functions of version 1, which version 2 has too, and returns the reply's first line.
+    @discardableResult
+    package func acquireAsVersion1(_ request: LockRequest, queues: Bool = false, schema: String) async throws
+        -> [String]
+    {
+        let command = [
+            "acquire", request.resource.name, request.id.secret, "exclusive", "600000000", queues ? "t" : "f",
+            queues ? "600000000" : "0", "1000000", "0", "0", "f", "", request.owner.line,
+        ]
+        let call = "SELECT \(schema).lock_run_v1('old', 0, '0', \(command.joined(separator: "\t").sqlLiteral))"
+        return try await self.execute(call, as: Self.role)[0].parts(between: "\n")[0].parts(between: "\t")
+    }
+
     /// Installs locks and caches as the program with version 1 of the SQL does.
     package func installVersion1(schema: String = "holdfast", withJobs: Bool = false, in database: String = "shop")
         async throws

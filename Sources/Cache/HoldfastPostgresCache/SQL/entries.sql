@@ -1,6 +1,6 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- Grows with each change of a function of caches, so that no program replaces those of a later version.
-CREATE OR REPLACE FUNCTION holdfast.cache_revision() RETURNS integer LANGUAGE sql IMMUTABLE AS $$ SELECT 6 $$;
+CREATE OR REPLACE FUNCTION holdfast.cache_revision() RETURNS integer LANGUAGE sql IMMUTABLE AS $$ SELECT 7 $$;
 
 -- A name, shortened to what an index takes.
 CREATE OR REPLACE FUNCTION holdfast.cache_key_v1(name text) RETURNS text LANGUAGE sql STABLE AS $$
@@ -53,14 +53,6 @@ BEGIN
             RETURN NEXT array_to_string(lines, E'\n');
         END CASE;
     END LOOP;
-END $$;
-
--- No supported program calls this function, but the grant scripts of 0.4 name it.
-CREATE OR REPLACE FUNCTION holdfast.cache_read_v2(commands text) RETURNS SETOF text LANGUAGE plpgsql STABLE
-SET search_path = pg_catalog, pg_temp AS $$
-BEGIN
-    RETURN QUERY SELECT holdfast.cache_read_v1(commands);
-    RETURN NEXT EXISTS (SELECT FROM holdfast.cache_topics WHERE topic = 'bus' AND listened_at > now() - interval '1 minute');
 END $$;
 
 -- Replaces items that have not changed: NAME REVISION SECONDS HEXADECIMAL-VALUE [TAGS] on each line, without a revision for a

@@ -179,21 +179,7 @@ BEGIN
     PERFORM set_config('synchronous_commit', 'off', true);
     IF wanted = 'changes' THEN PERFORM holdfast.cache_admit_changes_v2(); END IF;
     SELECT holdfast.cache_messages_v2(wanted, after) INTO reply;
-    -- Feeds of version 1 wait for the notification that triggers no longer send, or else for 5 s.
-    IF wanted = 'changes' AND (is_sweeping OR cardinality(reply) > 2) THEN
-        PERFORM pg_notify('holdfast' || ' ' || wanted, '') FROM holdfast.cache_topics
-        WHERE topic = wanted AND listened_at > now() - interval '1 minute';
-    END IF;
     -- A topic without an epoch, or with a sweep that has more to delete, needs its upkeep at the next call too.
     IF NOT is_sweeping AND split_part(reply[1], ' ', 3) <> '' THEN reply[1] := reply[1] || ' ' || this_second; END IF;
     RETURN QUERY SELECT unnest(reply);
-END $$;
-
--- The same for programs of version 1.
-CREATE OR REPLACE FUNCTION holdfast.cache_receive_v1(wanted text, after text) RETURNS SETOF text LANGUAGE plpgsql
-SET search_path = pg_catalog, pg_temp SET lock_timeout = '5s' AS $$
-BEGIN
-    RETURN QUERY SELECT holdfast.cache_receive_v2(wanted, after);
-    UPDATE holdfast.cache_topics SET listened_at = now()
-    WHERE topic = wanted AND listened_at < now() - interval '20 seconds';
 END $$;

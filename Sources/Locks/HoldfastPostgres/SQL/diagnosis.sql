@@ -103,8 +103,8 @@ END AS defect, concat_ws(' and ',
         WHEN lacks_completion THEN 'version 2 of locks'
         WHEN has_locks OR functions @> '{cache_claim_v3}' THEN 'version 3' WHEN has_caches THEN 'version 2'
         ELSE 'none yet' END,
-        outdated = '' AND NOT lacks_completion, 'warning',
-        format('It works, but costs the server more. To migrate while programs run, run the output of '
+        outdated = '' AND NOT lacks_completion, 'problem',
+        format('This version needs newer tables. To migrate while programs run, run the output of '
             || '`holdfast sql --schema %s` as %s.', 'holdfast', owners)),
     -- A comparison of the functions has to wait for the migration.
     ('SQL of locks', CASE WHEN functions @> '{lock_run_v2}' AND lacks_completion AND NOT functions @> '{lock_revision}'

@@ -2,7 +2,7 @@
 -- The rules that all commands share. `r` is the locked row of a name, which the caller saves.
 
 -- Grows with each change of a function of locks, so that no program replaces those of a later version.
-CREATE OR REPLACE FUNCTION holdfast.lock_revision() RETURNS integer LANGUAGE sql IMMUTABLE AS $$ SELECT 4 $$;
+CREATE OR REPLACE FUNCTION holdfast.lock_revision() RETURNS integer LANGUAGE sql IMMUTABLE AS $$ SELECT 5 $$;
 
 CREATE OR REPLACE FUNCTION holdfast.lock_microseconds_v1(span interval) RETURNS bigint LANGUAGE sql IMMUTABLE
 AS $$ SELECT (date_part('epoch', span) * 1e6)::bigint $$;

@@ -21,5 +21,7 @@ ALTER TABLE holdfast.lock_resources
 IF 'lock_run_v1' = ANY (old_functions) THEN
     DROP FUNCTION holdfast.lock_acquire_v1(holdfast.lock_resources, text[], integer),
         holdfast.lock_convert_v1(holdfast.lock_resources, text[], integer),
-        holdfast.lock_end_v1(holdfast.lock_resources, text[]), holdfast.lock_revoke_v1(holdfast.lock_resources, text[]);
+        holdfast.lock_end_v1(holdfast.lock_resources, text[]), holdfast.lock_revoke_v1(holdfast.lock_resources, text[]),
+        holdfast.lock_apply_v1(text[], text, bigint, integer), holdfast.lock_status_v1(text, timestamptz),
+        holdfast.lock_read_v1(text);
 END IF;

@@ -92,9 +92,13 @@ struct BorrowedRightsTests {
     }
 
     /// Calls each function that runs as its owner, after shadowing all that it names; returns the failures.
-    private func failures(with shadow: Shadow) async throws -> [String] {
+    private func failures(with shadow: Shadow, isOld: Bool = false) async throws -> [String] {
         let store = try PostgresLockStore(url: self.server.url() + "&schema=\(self.schema)&install=no")
-        let token = try #require(try await store.acquire(Make.request("x", lease: .seconds(600))).token)
+        let request = Make.request("x", lease: .seconds(600))
+        let token =
+            isOld
+            ? try await self.server.acquireAsVersion1(request, schema: self.schema)[1]
+            : "\(try #require(try await store.acquire(request).token))"
         try await self.server.execute(
             "GRANT USAGE ON SCHEMA \(self.schema) TO \(self.stranger); "
                 + "GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA \(self.schema) TO \(self.stranger)"
@@ -167,7 +171,7 @@ struct BorrowedRightsTests {
 
     @Test func `the same test finds the hole of 0.3.0`() async throws {
         try await self.server.installVersion2(schema: self.schema)
-        #expect(try await self.failures(with: .transitionTables) != [])
+        #expect(try await self.failures(with: .transitionTables, isOld: true) != [])
     }
 
     @Test func `all that runs as the owner has its own search path, and reads no changed rows`() async throws {

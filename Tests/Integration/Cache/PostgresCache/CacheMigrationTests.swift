@@ -41,15 +41,15 @@ struct PostgresCacheMigrationTests {
         try PostgresPool(url: self.server.url(as: self.user) + "&schema=\(self.schema)")
     }
 
-    /// Reads as the feed of version 1 does, and returns whether nothing is missing, and the messages.
-    private func receive(after cursor: inout String) async throws -> [String] {
-        let rows = try await self.execute("SELECT cache_receive_v1('changes', '\(cursor)')", as: self.user)
+    /// Reads as a feed does, and returns whether nothing is missing, and the messages.
+    private func receive(after cursor: inout String, version: Int = 2) async throws -> [String] {
+        let rows = try await self.execute("SELECT cache_receive_v\(version)('changes', '\(cursor)')", as: self.user)
         cursor = rows[0]
         return Array(rows.dropFirst())
     }
 
     @Test(arguments: [PostgresServer.role, "postgres"])
-    func `an old feed misses nothing, and an open import does not delay the migration`(role: String) async throws {
+    func `a feed misses nothing, and an open import does not delay the migration`(role: String) async throws {
         let open = try await self.server.session()
         defer { open.close() }
         // Without a reader, the second trigger of version 1 deletes the message of the first.
@@ -57,7 +57,7 @@ struct PostgresCacheMigrationTests {
             "BEGIN; SET search_path = \(self.schema); INSERT INTO t VALUES (1); INSERT INTO t VALUES (2)"
         )
         var cursor = ""
-        _ = try await self.receive(after: &cursor)
+        _ = try await self.receive(after: &cursor, version: 1)
         try await self.migrate(as: role)
         #expect(try await self.receive(after: &cursor) == ["false"])
         try await self.execute("INSERT INTO t VALUES (3)")
@@ -70,14 +70,12 @@ struct PostgresCacheMigrationTests {
         #expect(try await self.receive(after: &cursor) == ["true", "740035"])
     }
 
-    @Test func `tags from before and after the migration keep their generations, for old programs too`() async throws {
+    @Test func `tags that were invalidated without the archive keep their generations`() async throws {
+        try await self.migrate()
         let new = KeyValueTier(EntryTable(in: try self.pool()), clock: ServerClock())
         let old = KeyValueTier(WithoutArchive(table: EntryTable(in: try self.pool())), clock: ServerClock())
         var generations: [UInt64] = []
         for number in 0..<160 {
-            if number == 40 {
-                try await self.migrate()
-            }
             let tier = number / 40 % 2 == 0 ? old : new
             generations.append(try await tier.invalidate(.tag("\(number)"), in: "n", keepFor: .seconds(900)))
         }
@@ -89,36 +87,20 @@ struct PostgresCacheMigrationTests {
         #expect(try await zip(new.marks(of: tags, in: "n"), generations).allSatisfy { $0 >= $1 })
     }
 
-    @Test func `a new feed notifies old ones`() async throws {
-        try await self.migrate()
-        var cursor = ""
-        _ = try await self.receive(after: &cursor)
-        let (listener, (heard, hear)) = (try await self.server.session(), AsyncStream.makeStream(of: Void.self))
-        defer { listener.close() }
-        try await listener.listen(to: "\(self.schema) changes") { hear.finish() }
-        var changes = try await PostgresChangeFeed(self.pool()).changes().makeAsyncIterator()
-        try await self.execute("INSERT INTO t VALUES (1)")
-        #expect(try await changes.next() == TableChanges(table: "t", rows: ["1"]))
-        for await _ in heard {}
-    }
-
-    @Test func `a role that may not migrate uses version 1, and version 2 without a restart`() async throws {
+    @Test func `a role that may not migrate is refused, and goes on without a restart`() async throws {
         let pool = try self.pool()
         let tier = PostgresCacheTier(pool)
-        _ = try await tier.write([TierWrite(key: "k", payload: [1], timeToLive: .seconds(900))], in: "n")
+        let write = TierWrite(key: "k", payload: [1], timeToLive: .seconds(900))
+        let refusal = try await #require(throws: CacheError.self) { try await tier.write([write], in: "n") }
+        #expect(refusal.code == .tierRefused && refusal.message.contains("holdfast sql"))
+        try await self.migrate()
+        _ = try await tier.write([write], in: "n")
         var changes = try await PostgresChangeFeed(pool, watching: ["\(self.schema).t"]).changes().makeAsyncIterator()
-        for version in 1...2 {
-            if version == 2 {
-                try await self.migrate()
-                #expect(try await changes.next() == .unknown)
-            }
-            try await eventually { try await pool.hasCacheVersion2() == (version == 2) }
-            try await self.execute("INSERT INTO t VALUES (\(version))")
-            #expect(try await changes.next() == TableChanges(table: "t", rows: ["\(version)"]))
-            try await PostgresCacheBus(pool).publish([1])
-            _ = try await tier.sweeper.step(planning: true)
-            #expect(try await tier.read(["k"], in: "n").entries[0].payload == [1])
-        }
+        try await self.execute("INSERT INTO t VALUES (1)")
+        #expect(try await changes.next() == TableChanges(table: "t", rows: ["1"]))
+        try await PostgresCacheBus(pool).publish([1])
+        _ = try await tier.sweeper.step(planning: true)
+        #expect(try await tier.read(["k"], in: "n").entries[0].payload == [1])
     }
 }
 

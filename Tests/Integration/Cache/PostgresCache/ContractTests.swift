@@ -2,6 +2,7 @@
 
 import HoldfastKeyValue
 import HoldfastPostgresCache
+import HoldfastTestSupport
 import HoldfastTesting
 import PostgresTestSupport
 import Testing

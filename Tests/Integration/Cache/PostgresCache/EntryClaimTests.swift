@@ -87,23 +87,17 @@ struct EntryClaimTests {
         }
     }
 
-    @Test func `the tables of 0.3 keep their entries, and serve claims before and after the migration`() async throws {
+    @Test func `the tables of 0.3 keep their entries, and serve claims after the migration`() async throws {
         let server = try await SharedServers.postgres.value
         try await server.installVersion2(schema: self.schema)
         let url = try await PostgresRoute.direct.url(schema: self.schema) + "&install=no"
         let table = "\(self.schema).cache_entries"
-        try await self.withCache(at: url) { cache in
-            _ = try await cache.value(for: "old") {
-                try await server.execute("SELECT key FROM \(table) WHERE key LIKE '%old'").joined()
-            }
-        }
+        try await server.execute("SELECT \(self.schema).cache_swap_v1(E'c.e.old\\t\\t900\\t0102')")
         try await server.execute(PostgresCacheTier.installationSQL(schema: self.schema), as: PostgresServer.role)
         try await self.withCache(at: url) { cache in
-            #expect(try await cache.get("old") == "holdfast=3Alocks.e.cache/c/old")
+            #expect(try await server.execute("SELECT value FROM \(table) WHERE key = 'c.e.old'") == [#"\x0102"#])
             _ = try await cache.value(for: "new") { () async throws in
                 #expect(try await server.execute("SELECT key FROM \(table) WHERE claimant IS NOT NULL") == ["c.e.new"])
-                // For a program of 0.3, a claimed key has no item.
-                #expect(try await server.execute("SELECT \(self.schema).cache_read_v2(E'get\\tc.e.new')").first == "")
                 return "v"
             }
         }

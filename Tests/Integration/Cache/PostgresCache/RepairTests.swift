@@ -128,7 +128,7 @@ struct RepairTests {
         try await self.execute("CREATE TABLE t (id integer PRIMARY KEY); SELECT watch_table('t')")
         let old = try PostgresLockStore(url: self.url() + "&install=no")
         let held = Make.request("held", lease: .seconds(600))
-        let token = try #require(try await old.acquire(held).token)
+        let token = try await self.server.acquireAsVersion1(held, schema: self.schema)[1]
         // Neither a fence nor a dump delays it.
         let open = try await self.server.session()
         defer { open.close() }
@@ -241,6 +241,6 @@ struct RepairTests {
                 WHERE pronamespace = '\(self.schema)'::regnamespace GROUP BY is_cache ORDER BY is_cache
                 """
         )
-        #expect(revisions == ["4 f0bf73f1", "6 217fc207"])
+        #expect(revisions == ["5 f0bf73f1", "7 217fc207"])
     }
 }

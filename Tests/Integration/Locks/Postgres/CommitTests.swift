@@ -99,13 +99,21 @@ final class CommitTests: Sendable {
         }
     }
 
-    @Test(arguments: [true, false])
-    func `neither a fence nor a completion runs code of the caller's search path`(isMigrated: Bool) async throws {
+    @Test func `a fence whose table is missing says what to run`() async throws {
         let schema = SharedServers.uniqueName()
-        if !isMigrated { try await SharedServers.postgres.value.installVersion2(schema: schema) }
-        let store = try await PostgresLockStore(
-            url: PostgresRoute.direct.url(schema: schema) + (isMigrated ? "" : "&install=no")
-        )
+        try await withLockService(store: PostgresLockStore(url: PostgresRoute.direct.url(schema: schema))) { locks in
+            let lease = try await locks.acquire(self.name)
+            try await self.send("BEGIN; DROP TABLE \"\(schema)\".lock_no_rows")
+            let error = await #expect(throws: LockError.self) { try await lease.fence(self.send) }
+            #expect(error?.code == .storeRefused && error?.message.contains("holdfast sql") == true)
+            try await self.send("ROLLBACK")
+            await lease.release()
+        }
+    }
+
+    @Test func `neither a fence nor a completion runs code of the caller's search path`() async throws {
+        let schema = SharedServers.uniqueName()
+        let store = try await PostgresLockStore(url: PostgresRoute.direct.url(schema: schema))
         let trap = "LANGUAGE plpgsql AS 'BEGIN RAISE ''borrowed''; END'"
         try await self.send(
             """

@@ -80,12 +80,9 @@ struct InstallationTests {
         )
         let (owner, user) = (try PostgresLockStore(url: self.url()), try PostgresLockStore(url: self.url(as: role)))
         let (held, job) = (Make.request("x", lease: .seconds(600)), StoredJob("a", after: nil, token: .zero))
-        _ = try await user.acquire(held)
-        #expect(try await user.job(named: "x") == nil)
-        let error = await #expect(throws: LockError.self) {
-            try await user.write(job, under: held.key, keptFor: .seconds(600))
-        }
-        #expect(error?.code == .unsupported && error?.message.contains("holdfast sql") == true)
+        let error = await #expect(throws: LockError.self) { try await user.acquire(held) }
+        #expect(error?.code == .storeRefused && error?.message.contains("holdfast sql") == true)
+        _ = try await owner.acquire(held)
         for store in [owner, user] { #expect(try await store.write(job, under: held.key, keptFor: .seconds(600))) }
         #expect(try await user.jobs() == ["x": job])
     }

@@ -25,46 +25,34 @@ struct MigrationTests {
         }
     }
 
-    /// Asks for a lock as a program of version 1 does, and returns the first word of each line of the reply.
-    private func acquireAsVersion1(_ name: String) async throws -> [String] {
-        let command =
-            "acquire\t\(name)\t\(Make.request("x").id.secret)\texclusive\t600000000\tf\t0\t1\t0\t0\tf\t\t\(self.held.owner.line)"
-        let call = "SELECT \(self.schema).lock_run_v1('old', 0, '0', \(command.sqlLiteral))"
-        return try await self.server.execute(call, as: PostgresServer.role)[0].parts(between: "\n")
-            .map { $0.parts(between: "\t")[0] }
-    }
-
     @Test(arguments: PostgresRoute.allCases)
-    func `holders, waiters and an open fence stay, and both versions exclude each other`(_ route: PostgresRoute)
-        async throws
-    {
+    func `holders, waiters and an open fence stay`(_ route: PostgresRoute) async throws {
         try await self.server.installVersion1(schema: self.schema)
-        let old = try PostgresLockStore(url: self.url + "&install=no")
-        let token = try #require(try await old.acquire(self.held).token)
+        let granted = try await self.server.acquireAsVersion1(self.held, schema: self.schema)
+        let token = FencingToken(rawValue: try #require(UInt64(granted[1])))
         let waiter = Make.request("x", lease: .seconds(600))
-        #expect(try await old.acquire(waiter).queued?.position == 0)
+        #expect(try await self.server.acquireAsVersion1(waiter, queues: true, schema: self.schema)[0] == "waiting")
         let user = try await self.server.session(as: PostgresServer.role)
         defer { user.close() }
         let pid = try await user.send("BEGIN; SELECT pg_backend_pid() FROM \(self.schema).check('x', \(token))")[0]
 
         let new = try PostgresLockStore(url: await route.url(schema: self.schema))
-        #expect(try await new.status(of: "x").waiters.count == 1)
+        // A call that only looks migrates nothing, and does not call the lock free.
+        await #expect(throws: LockError.self) { try await new.status(of: "x") }
         #expect(try await !self.isMigrated)
-        #expect(try await new.acquire(Make.request("new", lease: .seconds(600))).token != nil)
-        #expect(try await self.isMigrated)
-        #expect(try await self.acquireAsVersion1("new") == ["busy", "holder"])
-        #expect(try await self.acquireAsVersion1("old") == ["granted"])
-        #expect(try await new.acquire(Make.request("old", contention: .fail)).isBusy)
+        #expect(try await new.acquire(Make.request("x", contention: .fail)).isBusy)
+        await #expect(throws: PostgresFailure.self) {
+            try await self.server.acquireAsVersion1(Make.request("old"), schema: self.schema)
+        }
 
         #expect(try await new.release(self.held.key) == .released)
-        #expect(try await self.acquireAsVersion1("x") == ["busy", "holder"])
         let status = try await new.status(of: "x")
         #expect(status.holders.first?.note?.contains("pid \(pid),") == true && status.waiters.count == 1)
         _ = try await user.send("COMMIT")
-        #expect(try await old.acquire(waiter).token ?? .zero > token)
+        #expect(try await new.acquire(waiter).token ?? .zero > token)
     }
 
-    @Test func `a call that has waited for the migration sees a plain hold`() async throws {
+    @Test func `a call of version 1 that has waited for the migration gets no lock`() async throws {
         try await self.server.installVersion1(schema: self.schema)
         let owner = try await self.server.session(as: PostgresServer.role)
         defer { owner.close() }
@@ -72,31 +60,28 @@ struct MigrationTests {
         let command = "acquire\tx\t\(self.held.id.secret)\texclusive\t600000000\tf\t0\t1\t0\t0\tf\t\to\to"
         let take = "SELECT pg_backend_pid() FROM \(self.schema).lock_run_v2('new', 0, '0', \(command.sqlLiteral))"
         let pid = try await owner.send("BEGIN; \(migration) \(take)")[0]
-        async let reply = self.acquireAsVersion1("x")
+        async let reply = try? self.server.acquireAsVersion1(Make.request("x"), schema: self.schema)
         try await self.server.waitUntilSession(pid, blocks: "lock_run_v1('old'")
         _ = try await owner.send("COMMIT")
-        #expect(try await reply == ["busy", "holder"])
+        #expect(await reply == nil)
     }
 
-    @Test func `locks go on during a dump, and the migration follows it`() async throws {
+    @Test func `a dump delays the migration, which is an outage`() async throws {
         try await self.server.installVersion1(schema: self.schema)
         let dump = try await self.server.session()
         defer { dump.close() }
         _ = try await dump.send("BEGIN; LOCK \(self.schema).lock_resources IN ACCESS SHARE MODE")
         let store = try PostgresLockStore(url: self.url)
-        let token = try #require(try await store.acquire(self.held).token)
+        #expect(await #expect(throws: LockError.self) { try await store.acquire(self.held) }?.code == .storeUnavailable)
         #expect(try await !self.isMigrated && !self.server.log.contains(self.schema))
         let migration = try "SELECT txid_current(); " + PostgresLockStore.installationSQL(schema: self.schema)
         let error = await #expect(throws: PostgresFailure.self) { try await self.server.execute(migration) }
         #expect(error?.description.contains("such as a dump") == true)
         _ = try await dump.send("COMMIT")
-        try await eventually {
-            #expect(try await store.acquire(self.held).token == token)
-            return try await self.isMigrated
-        }
+        try await eventually { (try? await store.acquire(self.held))?.token != nil }
     }
 
-    @Test func `a role that may not migrate goes on, is told what to run, and keeps its rights and its records`()
+    @Test func `a role that may not migrate is told what to run, and keeps its rights and its locks`()
         async throws
     {
         let (role, migrator) = (self.schema + "user", self.schema + "admin")
@@ -109,10 +94,11 @@ struct MigrationTests {
             """
         )
         let store = try PostgresLockStore(url: self.server.url(as: role) + "&schema=\(self.schema)")
-        let job = StoredJob("a", after: nil, token: try #require(try await store.acquire(self.held).token))
-        #expect(try await store.write(job, under: self.held.key, keptFor: .seconds(600)))
+        try await self.server.acquireAsVersion1(self.held, schema: self.schema)
+        let refusal = try await #require(throws: LockError.self) { try await store.acquire(self.held) }
+        #expect(refusal.code == .storeRefused && refusal.message.contains("`holdfast sql --schema \(self.schema)`"))
         let finding = try #require(await store.diagnose().first { $0.name == "version of the SQL" })
-        #expect(finding.severity == .warning && finding.value == "version 1 of locks and caches")
+        #expect(finding.severity == .problem && finding.value == "version 1 of locks and caches")
         #expect(finding.advice?.contains("`holdfast sql --schema \(self.schema)` as app") == true)
         #expect(!self.server.log.contains(self.schema))
 
@@ -121,6 +107,9 @@ struct MigrationTests {
         let owners =
             "SELECT DISTINCT proowner::regrole FROM pg_proc WHERE pronamespace = '\(self.schema)'::regnamespace"
         #expect(try await self.server.execute(owners) == [PostgresServer.role])
+        let token = try #require(try await store.status(of: "x").holders.first?.fencingToken)
+        let job = StoredJob("a", after: nil, token: token)
+        #expect(try await store.write(job, under: self.held.key, keptFor: .seconds(600)))
         let plain = Make.request("y", lease: .seconds(600))
         _ = try await store.acquire(plain)
         #expect(try await store.write(job, under: plain.key, keptFor: .seconds(600)))
@@ -150,7 +139,8 @@ struct MigrationTests {
             try await self.server.execute(PostgresLockStore.installationSQL(schema: self.schema))
         }
         #expect(error?.state == "42723")
-        #expect(try await PostgresLockStore(url: self.url).acquire(self.held).token != nil)
+        let store = try PostgresLockStore(url: self.url)
+        #expect(await #expect(throws: LockError.self) { try await store.acquire(self.held) }?.code == .storeRefused)
     }
 
     @Test(arguments: ["ALL TABLES", "TABLES IN SCHEMA holdfast"])
@@ -169,9 +159,9 @@ struct MigrationTests {
         #expect(error.code == .storeRefused && error.message.contains("publication reports"))
 
         try await self.server.installVersion1(in: database)
-        #expect(try await store.acquire(self.held).token != nil)
+        #expect(await #expect(throws: LockError.self) { try await store.acquire(self.held) }?.code == .storeRefused)
         #expect(await store.diagnose().contains { $0.value == "version 1 of locks and caches" })
         try await self.server.execute(PostgresLockStore.installationSQL(), as: PostgresServer.role, in: database)
-        #expect(try await store.release(self.held.key) == .released)
+        #expect(try await store.acquire(self.held).token != nil)
     }
 }

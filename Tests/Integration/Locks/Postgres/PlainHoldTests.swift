@@ -25,8 +25,8 @@ struct PlainHoldTests {
         )
     }
 
-    private func call(_ commands: String, version: Int = 2) -> String {
-        "\(self.schema).lock_run_v\(version)('me', 0, '0', \(commands.sqlLiteral))"
+    private func call(_ commands: String) -> String {
+        "\(self.schema).lock_run_v2('me', 0, '0', \(commands.sqlLiteral))"
     }
 
     /// Asks for a lock in one statement that waits for rows without a limit, where the store would soon begin to poll.
@@ -83,13 +83,13 @@ struct PlainHoldTests {
         #expect(try await self.server.execute("SELECT '\(end)'::timestamptz + '600 s' < \(expiry)") == ["t"])
     }
 
-    @Test(arguments: ["alone", "long lease", "waiter", "beside another command", "version 1"])
+    @Test(arguments: ["alone", "long lease", "waiter", "beside another command"])
     func `only a release alone, with a short lease, goes without the disk`(situation: String) async throws {
         let request = Make.request("x", lease: .seconds(situation == "long lease" ? 600 : 60))
         _ = try await self.store.acquire(request)
         if situation == "waiter" { _ = try await self.store.acquire(self.held) }
         let commands = "release\tx\t\(request.id.secret)" + (situation.hasPrefix("beside") ? "\nforce\ta" : "")
-        let call = self.call(commands, version: situation == "version 1" ? 1 : 2)
+        let call = self.call(commands)
         let level = try await self.server.execute(
             "SET synchronous_commit = local; SELECT \(call); SHOW synchronous_commit"
         )

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CommandTestSupport
+import HoldfastPostgres
 import HoldfastTestSupport
 import HoldfastTesting
 import PostgresTestSupport
@@ -43,7 +44,7 @@ struct SQLCommandTests {
     @Test
     func `a command that gives up on a commit cancels it before it exits`() async throws {
         let server = try await PostgresServer(settings: ["fsync=off"])
-        try await server.installVersion2()
+        try await server.execute(PostgresLockStore.installationSQL(), as: PostgresServer.role)
         try await server.execute("ALTER SYSTEM SET synchronous_standby_names = 'absent'")
         try await server.restart()
         let variables = ["HOLDFAST_STORE": server.url(timeout: "500ms") + "&install=no&connect_timeout=60"]
