@@ -20,8 +20,6 @@ package struct Idempotency: Sendable {
         self.locks = locks
         guard var values = store as? ValueStore else { return }
         values.storage.holdsRecords = true
-        values.usesPlainNames = values.usesPlainNames || options.keepsPlainNames
-        self.options.keepsPlainNames = values.usesPlainNames
         self.store = values
     }
 

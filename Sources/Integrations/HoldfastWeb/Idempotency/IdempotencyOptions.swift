@@ -34,7 +34,6 @@ public struct IdempotencyOptions: Sendable {
     ///
     /// The request keeps its lock meanwhile. If the response is not stored by then, repeated requests get status 409.
     public var storeRetryTime: Duration = .seconds(10)
-    package var keepsPlainNames = false
 
     /// The memory for bodies; tests have their own.
     package var uploads = UploadBudget.shared

@@ -39,18 +39,13 @@ struct IdempotencyRecord: Sendable {
 
     private let attempt = Attempt(idempotencyAttempt: Hex.text(of: UInt64.random(in: .min ... .max)))
     let hashed: Name
-    /// The name that earlier versions use, or `nil` if it is too long for the store.
+    /// The name under which 0.1 has stored the response, or `nil` if it is too long for the store.
     let plain: Name?
     let store: any ResponseStorage
     let options: IdempotencyOptions
     let logger: Logger
 
-    /// The name of a new response.
-    var name: Name { self.names[0] }
-
-    private var names: [Name] {
-        (self.options.keepsPlainNames ? [self.plain, self.hashed] : [self.hashed, self.plain]).compactMap(\.self)
-    }
+    private var names: [Name] { [self.hashed, self.plain].compactMap(\.self) }
 
     private var attemptKey: String { self.hashed.key + "/attempt" }
 
@@ -196,7 +191,7 @@ struct IdempotencyRecord: Sendable {
     func save<Response: WebResponse>(_ kept: KeptResponse) async -> Result<Response, KeptError>? {
         do {
             let isNew = try await self.outlastingOutage {
-                try await self.store.create(key: self.name.key, value: kept, expires: self.options.keptFor)
+                try await self.store.create(key: self.hashed.key, value: kept, expires: self.options.keptFor)
             }
             // The reply to an earlier write was lost, or a process that ignores attempts has handled the request too.
             if !isNew { return await self.storedInstead() }

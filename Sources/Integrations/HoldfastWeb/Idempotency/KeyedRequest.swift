@@ -35,7 +35,10 @@ final class KeyedRequest<Exchange: WebExchange>: Sendable {
     func respond() async throws -> Response {
         do {
             return try await RecordedWork.$isRunning.withValue(true) {
-                try await self.respond(under: self.locks[...], holding: [])
+                let options = LockOptions(waitLimit: .zero, lease: self.options.lease, label: "idempotency key")
+                return try await self.requests.respond(under: self.lock, mode: .exclusive, options: options) { lease in
+                    try await self.respond(holding: lease)
+                }
             }
         } catch  where !self.hasLocked.load(ordering: .relaxed) {
             // A stored response needs no lock, which a process that has died can still hold.
@@ -44,27 +47,15 @@ final class KeyedRequest<Exchange: WebExchange>: Sendable {
         }
     }
 
-    /// The lock of the key, and with plain names also the lock of that name.
-    private var locks: [Resource] {
-        var own = self.record.hashed.resource
-        // Drivers do not exclude each other. Holdfast 0.5 makes that distinction only on a store with shared locks.
-        if let driver = self.record.store as? ValueStore, self.requests.locks.capabilities.modes.contains(.shared) {
-            let digest = Credentials.digest(of: [driver.name, self.record.hashed.key, "driver"])
-            own = Resource(escaping: "idempotency/\(digest)")
-        }
-        guard self.options.keepsPlainNames, let plain = self.record.plain else { return [own] }
-        return [own, plain.resource]
+    /// The lock of the key, as 0.7 names it; drivers do not exclude each other on a store with shared locks.
+    private var lock: Resource {
+        guard let driver = self.record.store as? ValueStore, self.requests.locks.capabilities.modes.contains(.shared)
+        else { return self.record.hashed.resource }
+        let digest = Credentials.digest(of: [driver.name, self.record.hashed.key, "driver"])
+        return Resource(escaping: "idempotency/\(digest)")
     }
 
-    private func respond(under locks: ArraySlice<Resource>, holding leases: [Lease]) async throws -> Response {
-        guard let lock = locks.first else { return try await self.respond(holding: leases) }
-        let options = LockOptions(waitLimit: .zero, lease: self.options.lease, label: "idempotency key")
-        return try await self.requests.respond(under: lock, mode: .exclusive, options: options) { lease in
-            try await self.respond(under: locks.dropFirst(), holding: leases + [lease])
-        }
-    }
-
-    private func respond(holding leases: [Lease]) async throws -> Response {
+    private func respond(holding lease: Lease) async throws -> Response {
         self.hasLocked.store(true, ordering: .relaxed)
         switch try await self.record.lookUp() as IdempotencyRecord.State<Response> {
         case .handled(let response): return response
@@ -77,7 +68,7 @@ final class KeyedRequest<Exchange: WebExchange>: Sendable {
                 await self.withdrawAttempt()
                 throw error
             }
-            return try await self.run(offering: RequestCompletion(of: self.record, in: slots, under: leases))
+            return try await self.run(offering: RequestCompletion(of: self.record, in: slots, under: lease))
         }
     }
 
@@ -150,7 +141,7 @@ final class KeyedRequest<Exchange: WebExchange>: Sendable {
 
     /// Reads the body of a response, and stores the response.
     private func save(_ response: inout Response, thrown: KeptResponse.Thrown?) async throws -> Response? {
-        let fingerprint = self.record.name.fingerprint
+        let fingerprint = self.record.hashed.fingerprint
         let body: ByteBuffer?
         do { body = try await response.collectBody(upTo: self.options.maximumResponse) } catch {
             // The handler has had its effect, whatever becomes of its body.

@@ -16,8 +16,8 @@ package enum KeyState: Sendable {
     /// The request is handled under its key.
     case open(RequestCompletion)
 
-    /// The leases of the key, its own first.
-    package var leases: [Lease] { if case .open(let completion) = self { completion.leases } else { [] } }
+    /// The lease of the key, if it has one.
+    package var leases: [Lease] { if case .open(let completion) = self { [completion.lease] } else { [] } }
 
     /// Returns the state that counts behind two middlewares: that of the innermost one that has the key.
     package static func inner(_ state: KeyState?, within outer: KeyState?) -> KeyState? {
@@ -80,7 +80,7 @@ package final class RequestCompletion: Sendable {
     private let record: IdempotencyRecord
     /// Where the response and the attempt are; `nil` with another driver.
     private let slots: IdempotencyRecord.Slots?
-    fileprivate let leases: [Lease]
+    fileprivate let lease: Lease
     /// There are several if the handler repeats its transaction.
     private let transactions = Mutex<[Transaction]>([])
     private let hasLostLock = Atomic(false)
@@ -88,10 +88,10 @@ package final class RequestCompletion: Sendable {
     private let isWithdrawn = Atomic(false)
     private let unsent = Mutex<KeptResponse?>(nil)
 
-    init(of record: IdempotencyRecord, in slots: IdempotencyRecord.Slots?, under leases: [Lease]) {
+    init(of record: IdempotencyRecord, in slots: IdempotencyRecord.Slots?, under lease: Lease) {
         self.record = record
         self.slots = slots
-        self.leases = leases
+        self.lease = lease
     }
 
     /// Whether a transaction may have the response or has lost a lock, so that nothing else may store one.
@@ -151,7 +151,7 @@ package final class RequestCompletion: Sendable {
                 "a stream, or a response above \(options.maximumResponse) bytes, cannot be stored"
             )
         }
-        let kept = KeptResponse(fingerprint: self.record.name.fingerprint, head: response.head, body: body)
+        let kept = KeptResponse(fingerprint: self.record.hashed.fingerprint, head: response.head, body: body)
         let value = try self.slots?.response.committedValue(for: ValueChange(to: kept, expires: options.keptFor))
         let commit = PendingCommit {
             guard let value else {
@@ -161,7 +161,7 @@ package final class RequestCompletion: Sendable {
         }
         self.transactions.withLock { $0.append(Transaction(response: kept, commit: commit)) }
         do {
-            try await self.leases[0].fence(beside: self.leases.dropFirst() + others, committing: commit) { statement in
+            try await self.lease.fence(beside: others, committing: commit) { statement in
                 await self.prepareCommit()
                 try await execute(statement)
             }
@@ -187,7 +187,7 @@ package final class RequestCompletion: Sendable {
             throw Rejection(.internalServerError, message: "the transaction of the request has not committed")
         }
         guard self.transactions.withLock({ $0.contains { $0.response == kept } }) else {
-            return try kept.replay(to: self.record.name.fingerprint)
+            return try kept.replay(to: self.record.hashed.fingerprint)
         }
         return try await self.response(kept, after: ending)
     }

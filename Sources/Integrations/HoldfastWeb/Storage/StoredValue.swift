@@ -10,8 +10,6 @@ import HoldfastCore
 /// format of cache entries, so `holdfast cache` shows those in a tier.
 struct StoredValue: Sendable {
     /// The form of entries with hashed names.
-    ///
-    /// Earlier versions reject it, so that nobody can present a hashed name to them as a key.
     private static let hashedForm = PackedForm(schema: 1)
 
     private(set) var slot: ValueStorage.Slot
@@ -59,9 +57,6 @@ struct StoredValue: Sendable {
         self.writtenAfter = self.slot.entry.versionOfPlainName
     }
 
-    /// Whether the plain name was written or removed after this value was written under the hashed name.
-    var isSuperseded: Bool { self.value != nil && (self.plainVersion ?? 0) > self.writtenAfter }
-
     /// Decodes the value, or returns `nil` if there is none or it has another type.
     func value<Object: Codable & Sendable>(as type: Object.Type) -> Object? {
         self.value.flatMap { try? JSONCacheCodec<Object>().decode($0) }
@@ -72,8 +67,7 @@ struct StoredValue: Sendable {
         if let object = self.value(as: type) { return object }
         let entry = self.slot.entry
         let isDamaged = entry.stored.payload != nil && entry.envelope == nil
-        // An empty value reserves the hashed name for the plain one.
-        guard isDamaged || self.value?.isEmpty == false else { return nil }
+        guard isDamaged || self.value != nil else { return nil }
         throw CacheError(.undecodable, "a stored value is damaged, or has another type")
     }
 
@@ -104,7 +98,7 @@ struct StoredValue: Sendable {
         envelope.keptFor = envelope.freshFor
         envelope.payload = (change.payload ?? [])[...]
         envelope.isNotFound = change.payload == nil
-        // The plain name can have a version in a tier that this read has left out.
+        // A process of 0.7 takes the value for replaced if the plain name has a higher version than this one.
         let plainVersion = max(self.plainVersion ?? 0, self.writtenAfter)
         envelope.entityTag = ValueEntry.entityTag(versionOfPlainName: plainVersion, isForTable: self.hasTable)
         if self.plainVersion != nil {

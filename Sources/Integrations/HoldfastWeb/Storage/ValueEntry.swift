@@ -43,7 +43,6 @@ struct ValueEntry: Sendable {
 
     private var numbers: [UInt64] { (self.envelope?.entityTag ?? "").split(separator: " ").compactMap { UInt64($0) } }
 
-    /// Holdfast 0.5 takes a second number for the version of the replaced row; with 0, it knows that its own write has lost.
     static func entityTag(versionOfPlainName version: UInt64, isForTable: Bool) -> String {
         isForTable ? "\(version) 0" : "\(version)"
     }

@@ -5,14 +5,11 @@ import HoldfastCache
 import HoldfastCore
 
 /// Values that a program without the table has stored in the tier: Holdfast 0.3, on Redlock also 0.4, or a role that may
-/// not create the table. They can live for ten years, so no version deletes this file.
+/// not create the table. They can live for ten years.
 ///
 /// A read copies such a value into the table. The first change discards the original, which would otherwise come back when
 /// the row ends.
 extension ValueStorage {
-    /// The entity tag of a discarded original, which makes Holdfast 0.5 read the row again and then ignore the entry.
-    private static let discardedTag = "0 1 1"
-
     /// Reads rows, and the tier if they may not be the last word.
     ///
     /// - Returns: A slot for each name, or `nil` if they have to be read again.
@@ -57,7 +54,7 @@ extension ValueStorage {
         var envelope = Envelope(codec: 1)
         envelope.generation = slot.generation
         envelope.isNotFound = true
-        envelope.entityTag = Self.discardedTag
+        envelope.entityTag = ValueEntry.entityTag(versionOfPlainName: 0, isForTable: true)
         let ttl = ValueEntry.tombstoneTTL
         return try await self.writeTier(envelope, named: slot.name, replacing: version, keptFor: ttl) != nil
     }

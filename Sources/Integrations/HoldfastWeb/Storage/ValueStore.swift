@@ -18,8 +18,6 @@ package struct ValueStore: Sendable {
 
     /// The beginning of hashed names.
     private static let hashPrefix = "holdfast:sha256:"
-    /// The time for which a hashed name is reserved while the plain name is created.
-    private static let reservation: Duration = .seconds(10)
     /// The maximum number of attempts to change a key that other calls change at the same time.
     ///
     /// One of the calls succeeds in each round of attempts.
@@ -31,8 +29,6 @@ package struct ValueStore: Sendable {
 
     /// The namespace of the values in the tier.
     package let name: String
-    /// Whether new values are stored under their keys instead of hashes of them.
-    package var usesPlainNames = false
     /// The beginning of the keys of sessions, which `set` does not restore after a removal; by default all keys.
     package var sessionPrefix = ""
     /// The path and domain of the session cookie.
@@ -149,7 +145,7 @@ package struct ValueStore: Sendable {
     /// - Returns: Whether the names had not changed since they were read.
     private func remove(names: [StoredValue]) async throws -> Bool {
         // A tombstone shows its name, so a plain name gets one only if it is in use.
-        let used = names.prefix(1) + names.dropFirst().filter { self.usesPlainNames || $0.version > 0 }
+        let used = names.prefix(1) + names.dropFirst().filter { $0.version > 0 }
         let present = names.last { $0.value != nil }
         let removal = present?.removal ?? ValueChange(payload: nil, ttl: .zero, keptFor: ValueEntry.tombstoneTTL)
         guard names[0].hasTable else {
@@ -197,7 +193,7 @@ package struct ValueStore: Sendable {
 
     // MARK: - Entries
 
-    /// Reads the hashed name of each key and then its plain name, of which at most one has a value.
+    /// Reads the hashed name of each key and then its plain name, which 0.1 has written, of which at most one has a value.
     func read(_ keys: [String]) async throws -> [[StoredValue]] {
         let keys = keys.map(UnicodeNormalization.nfc)
         try CacheLimits.check(keys, in: self.name)
@@ -210,21 +206,17 @@ package struct ValueStore: Sendable {
             guard let all = try await self.storage.counting({ try await $0.read(groups.flatMap(\.self)) }) else {
                 continue
             }
-            let found = groups.map { group in
+            return groups.map { group in
                 let slots = all.filter { group.contains($0.name) }
                 return slots.indices.map { StoredValue(slots, at: $0, in: self.storage, askedAt: askedAt) }
             }
-            guard let names = found.first(where: { $0[0].isSuperseded }) else { return found }
-            // An earlier version has replaced or removed the value, which must not return when the plain name ends.
-            let end = ValueChange(payload: [], ttl: .zero, keptFor: .milliseconds(1))
-            _ = try await names[0].apply(names.contains(where: \.isRemoved) ? names[0].removal : end)
         }
         throw CacheError.contention
     }
 
     /// Returns the name of a key that has its value, or else the one that gets a new value.
     func nameInUse(among names: [StoredValue]) -> StoredValue {
-        names.last { $0.value != nil } ?? names[self.usesPlainNames ? names.count - 1 : 0]
+        names.last { $0.value != nil } ?? names[0]
     }
 
     /// Changes a key if no other call changes it at the same time, and otherwise tries again.
@@ -240,11 +232,6 @@ package struct ValueStore: Sendable {
             let names = try await self.read([key])[0]
             let present = self.nameInUse(among: names)
             guard let write = try await makeWrite(present, names) else { return }
-            if present.value == nil, present.key != names[0].key {
-                // Excludes processes that create the hashed name. The write of the plain name supersedes this value.
-                let reservation = ValueChange(payload: [], ttl: Self.reservation, keptFor: Self.reservation)
-                guard try await names[0].apply(reservation) else { continue }
-            }
             if try await present.apply(write) { return }
         }
         throw CacheError.contention

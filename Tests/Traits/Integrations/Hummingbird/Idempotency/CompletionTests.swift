@@ -150,12 +150,11 @@ final class CompletionTests: Sendable {
         }
     }
 
-    @Test func `a commit in doubt keeps repeats of both versions out, and delays no other key`() async throws {
+    @Test func `a commit in doubt keeps repeats out, and delays no other key`() async throws {
         try await self.withShop(steps: ["BEGIN", "complete", "throw"]) { client, service in
             let name = Credentials.digest(of: ["ada", "a"])
-            let released = ReleasedDriver(try #require(service.caches.sharedTier))
             let hashed = "holdfast:sha256:" + Credentials.digest(of: [name])
-            // The tombstone that `removeAll` of the released version leaves.
+            // The tombstone that `removeAll` of 0.5 leaves.
             _ = try await service.caches.sharedTier?.remove([hashed], in: "persist", keepFor: .seconds(600))
             #expect(try await client.pay("10 EUR", key: "a").status == .internalServerError)
             #expect(try await client.pay("10 EUR", key: "a").status == .conflict)
@@ -163,7 +162,6 @@ final class CompletionTests: Sendable {
             #expect(try await service.locks.tryAcquire("idempotency/\(releasedLock)") == nil)
             try await service.persistDriver().create(key: "other", value: 1)
             _ = try await self.user.send("COMMIT")
-            #expect(try await released.json(of: name) != nil)
             #expect(try await String(buffer: client.pay("10 EUR", key: "a").body) == "run 1")
         }
     }

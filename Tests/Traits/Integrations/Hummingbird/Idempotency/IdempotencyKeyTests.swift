@@ -157,32 +157,6 @@ struct IdempotencyKeyTests {
         }
     }
 
-    @Test("Records with plain names count")
-    func plainNames() async throws {
-        let (tier, payments) = (self.tier, self.payments)
-        var options = IdempotencyOptions()
-        options.keepsPlainNames = true
-        for options in [options, IdempotencyOptions()] {
-            try await self.withPayments(options: options) { client, _ async throws in
-                #expect(String(buffer: try await client.pay("10 EUR", key: "a").body) == "payment 1")
-                #expect(try await client.pay("11 EUR", key: "a").status == .unprocessableContent)
-            }
-        }
-        #expect(payments.all.count == 1)
-        #expect(try await EarlierDriver(tier: tier, name: "idempotency").get("3:ada/a")?.contains("POST ") == true)
-    }
-
-    @Test func `with plain names, the lock of the plain name excludes a request`() async throws {
-        var options = IdempotencyOptions()
-        options.keepsPlainNames = true
-        try await self.withPayments(options: options) { client, locks async throws in
-            let lease = try await locks.acquire("idempotency/3:ada/a")
-            #expect(try await client.pay("10 EUR", key: "a").status == .conflict)
-            await lease.release()
-            #expect(try await client.pay("10 EUR", key: "a").status == .created)
-        }
-    }
-
     @Test("A key that was used for a different request is rejected with 422")
     func mismatch() async throws {
         let payments = self.payments

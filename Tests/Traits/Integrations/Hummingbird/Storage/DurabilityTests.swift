@@ -26,7 +26,7 @@ struct DurabilityTests {
             for key in keys { values.append(try await driver.get(key: key, as: Int.self)) }
             return values
         }
-        let earlier = EarlierDriver(tier: tier)
+        let earlier = PlainValues(tier: tier)
         try await earlier.set("earlier", json: "1")
         for key in ["", "code", "hbs.ended"] {
             try await driver.create(key: key, value: 2, expires: .seconds(90 * 86_400))
@@ -124,7 +124,7 @@ struct DurabilityTests {
         let refusal = await #expect(throws: CacheError.self) { try await driver.create(key: "a", value: 1) }
         #expect(refusal?.code == .tierRefused && refusal?.message.contains("holdfast sql") == true)
         #expect(warnings.values.map { $0.contains("holdfast sql") } == [true])
-        try await EarlierDriver(tier: tier).set("earlier", json: "1")
+        try await PlainValues(tier: tier).set("earlier", json: "1")
         #expect(try await driver.take(key: "earlier") == 1)
         #expect(try await driver.get(key: "earlier", as: Int.self) == nil)
 

@@ -85,7 +85,7 @@ struct PersistDriverTests {
         case 0: try await driver.remove(key: "session")
         case 1: _ = try await driver.take(key: "session", as: String.self)
         case 2: try await driver.removeAll()
-        default: try await EarlierDriver(tier: self.tier).remove("session")
+        default: try await PlainValues(tier: self.tier).remove("session")
         }
         for pause in [0, way == 2 ? 500 : 3000] {
             self.clock.advance(by: .seconds(pause))
@@ -134,20 +134,16 @@ struct PersistDriverTests {
         #expect(!names.isEmpty && !names.joined().contains("secret"))
         for name in names {
             #expect(try await driver.get(key: name, as: String.self) == nil)
-            #expect(try await EarlierDriver(tier: self.tier).get(name) == nil)
+            #expect(try await PlainValues(tier: self.tier).get(name) == nil)
             try await driver.remove(key: name)
         }
         #expect(try await driver.get(key: "secret", as: String.self) == "ada")
     }
 
-    @Test(
-        "Values of earlier versions stay valid, and both versions see changes and removals",
-        arguments: [false, true]
-    )
-    func earlierVersions(usesPlainNames: Bool) async throws {
-        var driver = try self.driver()
-        driver.values.usesPlainNames = usesPlainNames
-        let earlier = EarlierDriver(tier: self.tier)
+    @Test("A value under its plain key stays valid, and a new one gets a hashed name")
+    func plainKeys() async throws {
+        let driver = try self.driver()
+        let earlier = PlainValues(tier: self.tier)
         try await earlier.set("old", json: "1")
         await #expect(throws: PersistError.duplicate) { try await driver.create(key: "old", value: 2) }
         #expect(try await driver.get(key: "old", as: Int.self) == 1)
@@ -157,26 +153,7 @@ struct PersistDriverTests {
         #expect(try await earlier.get("old") == nil)
 
         try await driver.create(key: "new", value: 3)
-        #expect(try await earlier.get("new") == (usesPlainNames ? "3" : nil))
-        try await earlier.set("new", json: "4")
-        #expect(try await driver.get(key: "new", as: Int.self) == 4)
-        try await earlier.remove("new")
-        self.clock.advance(by: .seconds(3600))
-        #expect(try await driver.get(key: "new", as: Int.self) == nil)
-    }
-
-    @Test("Only one process creates a key, whichever names the processes use")
-    func mixedNames() async throws {
-        let hashed = try self.driver()
-        var plain = hashed
-        plain.values.usesPlainNames = true
-        for (key, other) in [("a", hashed), ("b", plain)] {
-            let tier = InterruptedTier(self.tier) { try? await other.create(key: key, value: 1) }
-            var slow = try HoldfastPersistDriver(tier, clock: self.clock)
-            slow.values.usesPlainNames = !other.values.usesPlainNames
-            await #expect(throws: PersistError.duplicate) { try await slow.create(key: key, value: 2) }
-            #expect(try await hashed.get(key: key, as: Int.self) == 1)
-        }
+        #expect(try await earlier.get("new") == nil)
     }
 
     @Test("removeAll removes all values, but no later ones")

@@ -147,7 +147,7 @@ struct RestartTests {
 
     @Test func `an upgrade keeps the sessions on a server that once started from a snapshot`() async throws {
         let url = self.server.url + "?timeout=60s"
-        try await EarlierDriver(tier: #require(HoldfastService(url: url).caches.sharedTier)).set("hbs.ada", json: "1")
+        try await PlainValues(tier: #require(HoldfastService(url: url).caches.sharedTier)).set("hbs.ada", json: "1")
         try self.server.execute("SAVE")
         try await self.server.restart()
         #expect(try await HoldfastService(url: url).persistDriver().get(key: "hbs.ada", as: Int.self) == 1)

@@ -14,7 +14,7 @@ import PostgresTestSupport
 import Testing
 import WebTestSupport
 
-@Suite("A change has one home, and counts once beside the released version", .serialized, .timeLimit(.minutes(15)))
+@Suite("A change has one home, and counts once", .serialized, .timeLimit(.minutes(15)))
 final class RivalChangeTests: Sendable {
     enum Store: CaseIterable { case directory, postgres }
 
@@ -24,36 +24,12 @@ final class RivalChangeTests: Sendable {
     deinit { try? FileManager.default.removeItem(at: self.directory) }
 
     @Test(arguments: Store.allCases)
-    func `the tier gets no copy, and the released version finds the row`(in store: Store) async throws {
+    func `the tier gets no copy`(in store: Store) async throws {
         let tier = try await self.makeTier(store)
         try await HoldfastPersistDriver(tier).create(key: "code", value: 7)
         #expect(try await tier.keys(in: "persist", prefix: "", after: nil).keys == [])
-        #expect(try await ReleasedDriver(tier).take("code") == 7)
+        #expect(try await HoldfastPersistDriver(tier).take("code") == 7)
         #expect(try await HoldfastPersistDriver(tier).take("code") == nil)
-    }
-
-    @Test(arguments: Store.allCases)
-    func `the released version loses a code of which it has changed only the copy`(in store: Store) async throws {
-        let driver = try await HoldfastPersistDriver(self.makeTier(store))
-        try await driver.create(key: "code", value: 7)
-        let slow = try await PausingTier(self.makeTier(store), after: .write)
-        async let taken = ReleasedDriver(slow).take("code")
-        await slow.waitForPause()
-        #expect(try await driver.take("code") == 7)
-        slow.resume()
-        #expect(try await taken == nil)
-    }
-
-    @Test(arguments: Store.allCases)
-    func `the released version loses a key of which it has created only the copy`(in store: Store) async throws {
-        let driver = try await HoldfastPersistDriver(self.makeTier(store))
-        let slow = try await PausingTier(self.makeTier(store), after: .write)
-        async let isCreated = ReleasedDriver(slow).create("code", code: 1)
-        await slow.waitForPause()
-        #expect(try await driver.create("code", code: 2))
-        slow.resume()
-        #expect(try await !isCreated)
-        #expect(try await driver.take("code") == 2)
     }
 
     @Test(arguments: Store.allCases)

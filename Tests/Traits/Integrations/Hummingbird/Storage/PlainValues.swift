@@ -3,8 +3,8 @@
 #if Hummingbird
 import HoldfastCache
 
-/// Reads and writes a tier as the persist driver of released versions does, which knows only plain keys.
-struct EarlierDriver {
+/// Values in a tier under their plain keys, where 0.1 has left them.
+struct PlainValues {
     let tier: any CacheTier
     var name = "persist"
 

@@ -10,9 +10,9 @@ import HoldfastTesting
 import Hummingbird
 import Testing
 
-@Suite("A model of two versions, a table, and a tier that forgets", .timeLimit(.minutes(15)))
-struct TwoVersionsTests {
-    enum Version { case released, present, withoutTable }
+@Suite("A model of drivers, a table, and a tier that forgets", .timeLimit(.minutes(15)))
+struct CodeModelTests {
+    enum Version { case present, withoutTable }
     enum Call: CaseIterable { case create, take }
 
     struct Scenario: Sendable {
@@ -24,9 +24,8 @@ struct TwoVersionsTests {
         var hasEarlierValue = false
     }
 
-    private static func driver(of version: Version, on tier: SteppedStore.Tier) throws -> any CodeStore {
+    private static func driver(of version: Version, on tier: SteppedStore.Tier) throws -> HoldfastPersistDriver {
         switch version {
-        case .released: ReleasedDriver(tier)
         case .present: try HoldfastPersistDriver(tier)
         case .withoutTable: try HoldfastPersistDriver(OpaqueTier(base: tier))
         }
@@ -39,7 +38,7 @@ struct TwoVersionsTests {
         let maybeCreated = Collector<Int>()
         let maybeTaken = Collector<Int>()
         let taken = Collector<Int>()
-        @Sendable func make(_ call: Call, with driver: any CodeStore, code: Int) async throws {
+        @Sendable func make(_ call: Call, with driver: HoldfastPersistDriver, code: Int) async throws {
             do {
                 if call == .create, try await driver.create("k", code: code) { created.append(code) }
                 if call == .take, let code = try await driver.take("k") { taken.append(code) }
@@ -86,13 +85,13 @@ struct TwoVersionsTests {
         return broken
     }
 
-    @Test(arguments: [Version.released, .present], Call.allCases)
-    func `one of two calls wins in every order`(rival: Version, call: Call) async throws {
+    @Test(arguments: Call.allCases)
+    func `one of two calls wins in every order`(call: Call) async throws {
         var beginnings: [[Int]] = [[]]
         var count = 0
         while let beginning = beginnings.popLast() {
             var order: [Int] = []
-            let holds = try await self.holds(Scenario(versions: [.present, rival], calls: [call])) { waiting in
+            let holds = try await self.holds(Scenario(versions: [.present, .present], calls: [call])) { waiting in
                 if order.count >= beginning.count { beginnings += waiting.dropFirst().map { order + [$0] } }
                 order.append(beginning.dropFirst(order.count).first ?? waiting[0])
                 return order[order.count - 1]
@@ -105,10 +104,8 @@ struct TwoVersionsTests {
 
     @Test(arguments: [
         Scenario(versions: [.present, .present, .present], calls: [.create, .take, .create]),
-        Scenario(versions: [.present, .present, .released], calls: [.create, .take, .create]),
-        Scenario(versions: [.present, .released, .released], calls: [.create, .take, .create]),
         Scenario(
-            versions: [.present, .present, .released],
+            versions: [.present, .present, .present],
             calls: [.take, .create],
             forgets: false,
             hasEarlierValue: true
@@ -124,18 +121,17 @@ struct TwoVersionsTests {
         #expect(try await self.brokenSeeds(of: scenario) != [])
     }
 
-    @Test(arguments: [Version.released, .present, .withoutTable], [false, true])
+    @Test(arguments: [Version.present, .withoutTable], [false, true])
     func `the first value does not appear when the row of its successor has ended`(first: Version, isCopied: Bool)
         async throws
     {
         let store = try SteppedStore()
         let driver = try HoldfastPersistDriver(store.direct)
         #expect(try await Self.driver(of: first, on: store.direct).create("k", code: 1))
-        if isCopied { #expect(try await ReleasedDriver(store.direct).json(of: "k") == "1") }
+        if isCopied { #expect(try await driver.get(key: "k", as: Int.self) == 1) }
         try await driver.set(key: "k", value: 2, expires: .seconds(1))
         store.expireRows()
         #expect(try await driver.take("k") == nil)
-        #expect(try await ReleasedDriver(store.direct).take("k") == nil)
     }
 
     @Test func `a reader finds an earlier value that another process moves meanwhile`() async throws {
