@@ -108,9 +108,7 @@ package struct ReportExchange: Sendable {
         for entry in try await self.read(Self.reportKeys, ofAtMost: Self.largestReport) {
             guard var report: ProcessReport = Self.decoded(entry) else { continue }
             report.age = entry.age
-            // A process of an earlier version writes its farewell to a second slot.
-            guard newest[report.id]?.ended != true else { continue }
-            if report.ended == true || report.age <= newest[report.id]?.age ?? report.age { newest[report.id] = report }
+            if report.age <= newest[report.id]?.age ?? report.age { newest[report.id] = report }
         }
         return newest.values.sorted { $0.name == $1.name ? $0.id < $1.id : $0.name < $1.name }
     }

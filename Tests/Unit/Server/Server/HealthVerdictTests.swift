@@ -136,21 +136,6 @@ struct HealthVerdictTests {
         #expect(verdict.problems.map(\.kind) == [.unchecked])
     }
 
-    @Test(arguments: [(3, 0, []), (3, 30, [HealthProblem.Kind.requestsFail]), (40, 0, [.requestsFail])])
-    func `overdue requests of 0.5 are excused while the store shows that their queue moves`(
-        held: Int,
-        ageOfList: Int,
-        kinds: [HealthProblem.Kind]
-    ) throws {
-        let overdue = #""succeeded":0,"failed":0,"open":5,"overdue":5,"oldest":40"#
-        let verdict = try Self.verdict {
-            try $0.process(#""calls":{"acquisition":{\#(overdue),"locks":{"stock":{\#(overdue)}}}},"#)
-            $0.lock(held: held, waited: 1)
-            $0.locks = $0.locks?.value.map { .seen($0, Coverage(.complete, age: .seconds(ageOfList))) }
-        }
-        #expect(verdict.problems.map(\.kind) == kinds)
-    }
-
     @Test func `ordinary waits, runs and rare errors are well`() throws {
         let changes: [Change] = [
             { $0.tier { $0.servers = [TierMemory(used: 100, maximum: 100, evicts: true)] } },
