@@ -13,7 +13,7 @@ extension Resource {
     package var isRecordName: Bool { self.lastPart?.elementsEqual("done".utf8) == true || self.endsInTime }
 
     /// Whether the completion record of a schedule can have this name.
-    package var endsInTime: Bool { self.lastPart.map { Self.isTime($0) } ?? false }
+    private var endsInTime: Bool { self.lastPart.map { Self.isTime($0) } ?? false }
 
     private var lastPart: Substring.UTF8View? {
         self.name.utf8.lastIndex(of: UInt8(ascii: "/")).map { self.name.utf8[$0...].dropFirst() }

@@ -221,8 +221,8 @@ extension JobRecord {
     }
 }
 
-/// Fields 33 to 36 are the account as Holdfast 0.5 reads it. The later ones follow only where they say more, so that
-/// processes of both versions do not keep rewriting each other's records.
+/// Fields 33 to 36 list single times, and the ranges follow only where they say more. A process of 0.7 writes the same
+/// fields, and would keep rewriting a record with others.
 extension TimeAccount {
     fileprivate init(_ fields: RecordFields) {
         let hasRanges = fields[number: 38] != nil

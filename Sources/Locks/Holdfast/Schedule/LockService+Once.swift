@@ -53,7 +53,9 @@ extension LockService {
         // The answer, as soon as the record is known to exist.
         let recorded = Mutex<Result??>(nil)
         do {
-            return try await self.excludingOthers(from: resource, options: options) { lease in
+            // The lock must not be the record of another name.
+            let lock = resource.isRecordName ? resource.appending("once") : resource
+            return try await self.withLock(lock, options: options) { lease in
                 // Another may have done it while this one waited.
                 if try await completion.isSetAfterTakeover() {
                     recorded.withLock { $0 = .some(nil) }
@@ -85,22 +87,6 @@ extension LockService {
             // The lock was lost after the work.
             if let result = recorded.withLock({ $0 }) { return result }
             throw error
-        }
-    }
-
-    /// Runs the work of a name under its lock, which must not be the record of another name.
-    private func excludingOthers<Result: Sendable>(
-        from name: Resource,
-        options: LockOptions,
-        _ work: @escaping @Sendable (Lease) async throws -> Result
-    ) async throws -> Result {
-        guard name.isRecordName else { return try await self.withLock(name, options: options, work) }
-        return try await self.withLock(name.appending("once"), options: options) { lease in
-            // Earlier versions lock the name itself. They would take a holder of `NAME/done` for the record of NAME.
-            guard name.endsInTime, try await self.engine.completion(at: name) == nil else {
-                return try await work(lease)
-            }
-            return try await self.withLock(name, options: options, work)
         }
     }
 

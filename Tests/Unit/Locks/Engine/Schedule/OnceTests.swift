@@ -55,11 +55,13 @@ struct OnceTests {
         }
     }
 
-    @Test("A name that ends in a time has the lock that earlier versions take, unless that is a record")
+    @Test("A name that ends in a time has a lock of its own, which is no record")
     func namesWithTimes() throws {
         try Bench.run { bench in
             let (name, recorded): (Resource, Resource) = ("a/2026-12-18T03:00:00Z", "b/2026-12-18T03:00:00Z")
-            #expect(try await bench.locks.once(name, keptFor: .seconds(60)) { $0.resource } == name)
+            #expect(
+                try await bench.locks.once(name, keptFor: .seconds(60)) { $0.resource } == "a/2026-12-18T03:00:00Z/once"
+            )
             let record = try await bench.locks.acquire(recorded, options: LockOptions(label: "done"))
             #expect(try await bench.locks.once(recorded, keptFor: .seconds(60)) { _ in 1 } == 1)
             await record.release()
