@@ -11,11 +11,11 @@ public enum InvalidationScope: Sendable, Hashable {
 }
 
 extension InvalidationScope {
-    /// The scopes to invalidate in a tier: one for each Unicode form, because early 0.1.0 did not normalize strings.
+    /// The scopes to invalidate in a tier: a prefix has two Unicode forms, because a key that compares bytes keeps its own.
     var unicodeForms: [InvalidationScope] {
         switch self {
         case .all: [self]
-        case .tag(let tag): UnicodeNormalization.forms(tag).map { .tag($0) }
+        case .tag(let tag): [.tag(UnicodeNormalization.nfc(tag))]
         case .prefix(let prefix): UnicodeNormalization.forms(prefix).map { .prefix($0) }
         }
     }

@@ -40,7 +40,7 @@ package final class TableInvalidator: Sendable {
             defer { cache.feeds.starting.add(self.id) }
             guard cache.isShared else { continue }
             cache.feeds[self.id] = FeedBacklog(tags: [self.tags.anyChange], time: cache.now)
-            if let feed { cache.feeds.expect(self.id, orphans: self.tags.formerTags(of: feed.tables)) }
+            if feed != nil { cache.feeds.expected.add(self.id) }
             cache.invalidate(.tag(self.tags.anyChange), generation: .max, from: .suspicion)
         }
     }

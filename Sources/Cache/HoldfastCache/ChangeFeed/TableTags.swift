@@ -54,7 +54,7 @@ public struct TableTags: Sendable, Hashable {
         if changes.mayBeIncomplete { return [self.anyChange] }
         var tags: Set<String> = []
         for (name, rows) in changes.tables {
-            // A feed can report a name that has dots or quotes of its own, and programs of 0.4 take all names that way.
+            // A feed can report a name that has dots or quotes of its own.
             for table in Set([TableName.canonical(name), name.lowercased()]) {
                 tags.insert(self.tag(of: table))
                 switch rows {
@@ -64,12 +64,6 @@ public struct TableTags: Sendable, Hashable {
             }
         }
         return tags
-    }
-
-    /// Returns tags by which the entries of 0.4 are known that name tables with a schema or with quotes.
-    func formerTags(of tables: [String]) -> Set<String> {
-        let names = tables.map { $0.lowercased() }.filter { $0 != TableName.canonical($0) }
-        return Set(names.flatMap { [self.tag(of: $0), self.tag(of: $0, row: "*")] })
     }
 
     /// The tag of all entries that are made from tables.

@@ -72,11 +72,9 @@ package struct TierEditor: Sendable {
             }
         }
 
-        /// The tags in all Unicode forms, each once and sorted by bytes.
+        /// The tags in their common Unicode form, each once and sorted by bytes.
         fileprivate var ownTags: [String] {
-            var seen = Set<[UInt8]>()
-            return self.tags.flatMap { UnicodeNormalization.forms($0) }.filter { seen.insert(Array($0.utf8)).inserted }
-                .sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) }
+            Set(self.tags).map(UnicodeNormalization.nfc).sorted { $0.utf8.lexicographicallyPrecedes($1.utf8) }
         }
     }
 

@@ -21,15 +21,12 @@ final class FeedBacklogs: Sendable {
     /// What a read of the tier has to leave out.
     struct Snapshot: Sendable {
         fileprivate var backlogs: [String: FeedBacklog] = [:]
-        /// Tags of programs of 0.4 that no feed invalidates.
-        fileprivate var orphans: Set<String> = []
         fileprivate var time: Int64 = 0
 
         var hasUndelivered: Bool { self.backlogs.values.contains { !$0.tags.isEmpty } }
 
         func hides(_ envelope: Envelope, age: Duration) -> Bool {
             self.backlogs.values.contains { $0.concerns(envelope, writtenAt: self.time - age.nanoseconds) }
-                || envelope.tags.contains(where: self.orphans.contains)
         }
     }
 
@@ -55,12 +52,6 @@ final class FeedBacklogs: Sendable {
             self.state.withLock { $0.backlogs[feed] = newValue }
             self.stopWaiting(for: feed)
         }
-    }
-
-    /// Lets reads wait for the next backlog of a feed, and hides for good the entries with tags that it never reports.
-    func expect(_ feed: String, orphans: Set<String>) {
-        self.state.withLock { $0.orphans.formUnion(orphans) }
-        self.expected.add(feed)
     }
 
     /// Lets reads and warming go on without a feed.

@@ -100,7 +100,7 @@ extension Cache {
         guard view.marks.current > known.searchedUpTo else { return view.marks.current == known.searchedUpTo }
         // The tier reports the highest generation that it has forgotten for any tag without one of its own.
         let unusedTag = self.service.sourceTag + "/unused"
-        for names in [tags.flatMap(UnicodeNormalization.forms), [unusedTag]] {
+        for names in [tags.map(UnicodeNormalization.nfc), [unusedTag]] {
             try await view.read(names) { tags in
                 try await tierClient.tier.probe {
                     try await $0.marks(of: tierClient.storedNames(of: tags), in: namespace)
@@ -112,7 +112,7 @@ extension Cache {
         for tag in tags.union([self.service.sourceTag]) {
             let generation =
                 tag == self.service.sourceTag
-                ? view.marks.all : UnicodeNormalization.forms(tag).map(view.generation).max() ?? 0
+                ? view.marks.all : view.generation(of: UnicodeNormalization.nfc(tag))
             guard generation > max(applied, self.generations.applied(of: tag)) else { continue }
             self.invalidate(.tag(tag), generation: generation, from: .message)
         }

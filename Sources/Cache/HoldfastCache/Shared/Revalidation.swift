@@ -108,7 +108,7 @@ struct MemoryCheck: Sendable {
             guard let generation = stored.payload.flatMap(Envelope.generation) else { continue }
             var envelope = Envelope(codec: 0)
             envelope.generation = generation
-            envelope.tags = entry.tags.flatMap(UnicodeNormalization.forms).filter(CacheLimits.isShareable)
+            envelope.tags = entry.tags.map(UnicodeNormalization.nfc).filter(CacheLimits.isShareable)
             heads.append((entry, envelope))
             let isCurrent = generation == current || entry.generation >= last.inMemory && last.inTier == current
             if !isCurrent { tagsToRead += envelope.tags }

@@ -64,7 +64,7 @@ struct EntryMetadata: Sendable, Hashable {
         self.loadTime = max(0, loadTime)
         self.entityTag = entityTag
         // Sorted by bytes, so that equal sets have one order.
-        self.tags = tags.flatMap { UnicodeNormalization.forms($0) }.sorted {
+        self.tags = tags.map(UnicodeNormalization.nfc).sorted {
             $0.utf8.lexicographicallyPrecedes($1.utf8)
         }
     }

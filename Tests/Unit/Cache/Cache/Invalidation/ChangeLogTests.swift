@@ -300,18 +300,6 @@ struct ChangeLogTests {
             }
         }
     }
-
-    @Test func `an entry of 0.4 with a schema in its tags is loaded again`() throws {
-        try simulate { clock in
-            let database = Database(clock: clock)
-            try await database.withProcess { process throws in
-                let options = tenSeconds.with { $0.tags = ["table/*", "table/shop.product/*", "table/shop.product/1"] }
-                try await clock.sleep(for: .seconds(1))
-                try await process.cache.set(7, for: 1, options: options)
-                #expect(try await process.cache.get(1, consistency: .confirmed) == nil)
-            }
-        }
-    }
 }
 
 extension [Int] {

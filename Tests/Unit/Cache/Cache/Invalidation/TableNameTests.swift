@@ -18,7 +18,7 @@ struct TableNameTests {
         #expect(!invalidated.isDisjoint(with: tags.row(1, of: written)))
         #expect(!invalidated.isDisjoint(with: tags.table(written)))
         #expect(invalidated.isDisjoint(with: tags.row(2, of: written).union(tags.table("other"))))
-        // The tag of an entry of 0.4.
+        // The name may have dots or quotes of its own.
         #expect(invalidated.contains("table/\(reported.lowercased())/1"))
     }
 }
