@@ -403,8 +403,7 @@ if kinds.contains("soak") {
         ["HoldfastKit", "HoldfastHummingbird", "HoldfastPostgresCache"] + hummingbird
     let service = Target.executableTarget(name: "SoakShop", path: "Tests/Chaos/Soak/Service", packageAccess: false)
     service.dependencies = uses + ["ShopAPI", "CShop"]
-    // `make soak FROM=` compiles the same service with an older manifest and library, which lack that setting.
-    service.swiftSettings = [.treatAllWarnings(as: .error), .define("HasLoadGuardSetting")]
+    service.swiftSettings = [.treatAllWarnings(as: .error)]
     package.targets += [service, .systemLibrary(name: "CShop", path: "Tests/Chaos/Soak/C")]
 }
 if kinds.contains("optimised") {

@@ -86,7 +86,7 @@ struct Settings: Sendable {
                 self.previous == nil ? [allStores[Int(self.seed % UInt64(allStores.count))]] : [.postgres, .redis]
         }
         guard self.previous == nil || !self.stores.contains(.zookeeper) || self.page != nil else {
-            throw Failure("FROM does not run on ZooKeeper, whose URL a service of 0.5 refuses")
+            throw Failure("FROM does not run on ZooKeeper, where writers of 0.7 have to stop first")
         }
         let isWhole = self.stores == allStores && self.workloads == Workload.allCases && self.days == Soak.Days.allCases
         guard self.page == nil || isWhole else {

@@ -20,9 +20,7 @@ struct BackOffice {
         self.sales = try holdfast.caches.sharedCache("sales", of: Int.self, keyedBy: String.self) {
             Catalogue.configure(&$0.options)
             $0.options.tags = TableTags().table("sale")
-            #if HasLoadGuardSetting
             $0.guardsLoadsWithLocks = true
-            #endif
         }
         self.carts = try holdfast.caches.sharedCache("carts", of: Int.self, keyedBy: Int.self) {
             $0.options.timeToLive = .seconds(Shop.timeToLive)
