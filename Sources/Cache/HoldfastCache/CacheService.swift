@@ -175,21 +175,6 @@ public final class CacheService: Sendable {
         self.responder =
             configuration.answersOperators
             ? tier.flatMap { OperatorResponder(tier: $0, origin: origin, clock: time) } : nil
-        for fallback in self.tier?.traits.fallbacks ?? [] {
-            fallback.watch { [weak self] in self?.tierSwitched($0, named: tier?.name ?? "") }
-        }
-    }
-
-    /// Handles a switch of a fallback tier, whose versions cannot be compared with those from before.
-    private func tierSwitched(_ change: TierSwitch, named name: String) {
-        if case .failed(let error) = change { return self.observe(.tierReturnFailed(tier: name, error: error)) }
-        if case .replayed = change { return self.messagesWereLost(.gap) }
-        for cache in self.caches { cache.forgetVersions() }
-        switch change {
-        case .toSecondary(let error): self.observe(.tierFellBack(tier: name, error: error))
-        case .toPrimary: self.observe(.tierReturned(tier: name))
-        case .failed, .replayed: break
-        }
     }
 
     private func messagesWereLost(_ loss: BusPort.Loss) { for cache in self.caches { cache.messagesWereLost(loss) } }
@@ -461,8 +446,6 @@ protocol ServedCache: AnyObject, Sendable {
     func beginMemoryCheck() -> MemoryCheck?
     /// Invalidates what may depend on lost messages without asking the tier, because the service stops.
     func abandonSearch()
-    /// Treats every entry of the tier as newer than memory, because the tier switched to another store.
-    func forgetVersions()
     /// Applies changes of other processes.
     func receive(_ changes: [BusMessage.Change])
     /// Invalidates a tag in memory, and in the tier if the cache has one.

@@ -46,7 +46,7 @@ import Synchronization
 /// lost its bus. It continues from a position that the tier keeps for a week, and misses no commit. While the tier is
 /// down, each process reads for its own memory. A reader whose read or invalidation has hung for 3 s counts as dead.
 ///
-/// For other caches, and on a `FallbackTier`, each process reads. Without a position, a start invalidates all entries
+/// For other caches, each process reads. Without a position, a start invalidates all entries
 /// with tags of tables. So does an interruption, which has these further causes:
 ///
 /// - `cache_messages` has grown by 8 MB, about 100,000 changes, since a feed last read it. Triggers then insert

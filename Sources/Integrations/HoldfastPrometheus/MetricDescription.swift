@@ -58,7 +58,6 @@ package enum MetricDescription {
         "holdfast_cache_unshared_total": "Values that could not be written to the shared tier.",
         "holdfast_cache_invalidation_failures_total": "Invalidations that did not reach the shared tier.",
         "holdfast_cache_tier_outages_total": "Openings of the circuit breaker of the shared tier.",
-        "holdfast_cache_tier_fallbacks_total": "Switches to a secondary tier.",
         "holdfast_cache_removals_total": "Entries that left the memory, by cause.",
         "holdfast_cache_group_requests_total": "Reads of a group of keys, by result.",
         "holdfast_cache_group_loads_total": "Loads of a group of keys, by outcome.",
@@ -79,7 +78,6 @@ package enum MetricDescription {
         "holdfast_cache_feed_delay_seconds":
             "For how long a change feed has been trying to read or deliver its changes.",
         "holdfast_cache_part_failing": "1 while a part of the cache service does not work, otherwise 0.",
-        "holdfast_cache_tier_fallen_back": "1 while a secondary tier is in use, otherwise 0.",
         "holdfast_cache_circuit_open": "A circuit breaker: 0 closed, 1 open, 0.5 while one call tries the service.",
     ]
 

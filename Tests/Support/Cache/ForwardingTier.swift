@@ -12,14 +12,18 @@ package struct ForwardingTier: CacheTier {
     package var afterWrite: @Sendable (String) async throws -> Void = { _ in }
     /// Runs before each removal.
     package var beforeRemoval: @Sendable () async throws -> Void = {}
+    /// Runs after each removal. If it throws, the reply is lost.
+    package var afterRemoval: @Sendable () async throws -> Void = {}
     /// Runs before each invalidation.
     package var beforeInvalidation: @Sendable () async throws -> Void = {}
+    package var timeUncertainty: Duration
     private let inner: any CacheTier
     private let namesInner: Bool
 
     package init(inner: any CacheTier, namesInner: Bool = true) {
         self.inner = inner
         self.namesInner = namesInner
+        self.timeUncertainty = namesInner ? inner.timeUncertainty : .zero
     }
 
     package var name: String { "forwarding" }
@@ -41,7 +45,9 @@ package struct ForwardingTier: CacheTier {
 
     package func remove(_ keys: [String], in namespace: String, keepFor: Duration) async throws -> [UInt64] {
         try await self.beforeRemoval()
-        return try await self.inner.remove(keys, in: namespace, keepFor: keepFor)
+        let versions = try await self.inner.remove(keys, in: namespace, keepFor: keepFor)
+        try await self.afterRemoval()
+        return versions
     }
 
     package func invalidate(_ scope: InvalidationScope, in namespace: String, keepFor: Duration) async throws -> UInt64

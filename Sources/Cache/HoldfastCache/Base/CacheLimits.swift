@@ -30,7 +30,7 @@ public enum CacheLimits {
     ///
     /// More count as an invalidation of the prefix that they share, which can be empty.
     public static let maximumPendingKeys = 10_000
-    /// The same for tags and prefixes, and for changes while a ``FallbackTier`` uses its secondary.
+    /// The same for tags and prefixes.
     ///
     /// More count as an invalidation of everything, or for the change feed of PostgreSQL of their table.
     public static let maximumPendingScopes = 10_000

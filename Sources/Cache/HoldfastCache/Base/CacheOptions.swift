@@ -65,7 +65,6 @@ public struct CacheOptions: Sendable, Hashable {
     /// | case | `confirmed` | `source` |
     /// |---|---|---|
     /// | the tier is down | throws its error | loads; this process keeps the value until the tier is back |
-    /// | a `FallbackTier` uses its secondary | throws `tierUnavailable` | loads |
     /// | a negative entry | is confirmed like a value | loads |
     /// | a load has just failed | throws its error during `errorBackoff` | loads; its errors start no back-off |
     /// | `get` | asks the tier | throws `invalidArgument` |
@@ -80,7 +79,7 @@ public struct CacheOptions: Sendable, Hashable {
     ///   of the tier stays, because it may be newer than the source.
     /// - The level is not inherited: a loader that reads another cache chooses its own. Prefetches use `memory`.
     /// - A read at `confirmed` misses a change that the tier has lost, including a write-behind change that the source
-    ///   does not have yet. It sees a change in the secondary of a `FallbackTier` once that is replayed to the primary.
+    ///   does not have yet.
     ///   It sees invalidations by a schedule, a database or another cache once they have reached the tier.
     public enum Consistency: String, Sendable, Hashable, Codable, CaseIterable {
         /// A read sees the changes of its own process at once, and those of others when their message arrives.
@@ -107,8 +106,8 @@ public struct CacheOptions: Sendable, Hashable {
     /// a shared tier.
     ///
     /// A cache with a bus does not need it. To notice a lost message, each process compares its memory with the tier
-    /// every 50 s. On Redis and PostgreSQL that reads about 100 bytes for each entry. Entries of other tiers, and of a
-    /// `FallbackTier`, are fetched again at their first use in each minute.
+    /// every 50 s. On Redis and PostgreSQL that reads about 100 bytes for each entry. Entries of other tiers
+    /// are fetched again at their first use in each minute.
     public var memoryTimeToLive: Duration?
     /// The largest fraction by which a time to live is shortened at random, 0 to 0.5, so that entries that were stored
     /// together do not expire together.

@@ -20,8 +20,6 @@ package struct BusOutbox: Sendable {
     private struct Subject: Sendable, Hashable {
         let kind: UInt8
         let text: [UInt8]
-        /// Which of two tiers the number is from, because numbers of two tiers cannot be compared.
-        let side: UInt64
     }
 
     /// The changes of one cache and one priority.
@@ -84,7 +82,6 @@ package struct BusOutbox: Sendable {
     private let origin: UInt64
     /// The keyspace of the tier; see ``CacheTier/keyspace``.
     package var keyspace = ""
-    private let hasFallback: Bool
     private var sequence: UInt64 = 0
     private var removals = Priority()
     private var loads = Priority()
@@ -92,12 +89,9 @@ package struct BusOutbox: Sendable {
 
     /// Creates an empty outbox.
     ///
-    /// - Parameters:
-    ///   - origin: The number of this process on the bus.
-    ///   - hasFallback: Whether the lowest bit of versions and generations tells which of two tiers they are from.
-    package init(origin: UInt64, hasFallback: Bool = false) {
+    /// - Parameter origin: The number of this process on the bus.
+    package init(origin: UInt64) {
         self.origin = origin
-        self.hasFallback = hasFallback
     }
 
     /// Whether nothing waits.
@@ -111,10 +105,10 @@ package struct BusOutbox: Sendable {
 
     /// Adds a change.
     package mutating func add(_ change: BusMessage.Change, in namespace: String) {
-        guard let (kind, number, text) = change.parts else { return }
+        guard let (kind, _, text) = change.parts else { return }
         // What follows a hidden name differs each time.
         let name = HiddenNames.name(inMessage: text) ?? text[...]
-        let subject = Subject(kind: kind, text: Array(name.utf8), side: self.hasFallback ? number & 1 : 0)
+        let subject = Subject(kind: kind, text: Array(name.utf8))
         let isQueued =
             switch change {
             case .refreshed: self.loads.add(change, about: subject, in: namespace)

@@ -78,7 +78,7 @@ final class BusPort: Sendable {
         self.timers = host.timers
         self.origin = origin
         self.keyspace = tier?.keyspace ?? ""
-        var outbox = BusOutbox(origin: origin, hasFallback: tier?.traits.hasFallback ?? false)
+        var outbox = BusOutbox(origin: origin)
         outbox.keyspace = self.keyspace
         self.state = Mutex(State(outbox: outbox))
     }

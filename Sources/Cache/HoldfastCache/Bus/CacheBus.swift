@@ -23,7 +23,7 @@ public import HoldfastCore
 ///
 /// **Inherited tags.** After lost messages, a process asks the tier which tags of the shared entries that it has made
 /// were invalidated, and invalidates those. Where it cannot tell, it invalidates all that it has made, by their tag
-/// `holdfast:shared/PROCESS`. That happens with a `FallbackTier` or a broadcast cache, after an `invalidateAll` of the
+/// `holdfast:shared/PROCESS`. That happens with a broadcast cache, after an `invalidateAll` of the
 /// cache that was read, and once its memory has dropped those tags. A message that is lost unnoticed leaves such
 /// entries until they expire.
 public protocol CacheBus: Sendable {

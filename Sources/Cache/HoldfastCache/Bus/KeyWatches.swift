@@ -53,31 +53,14 @@ final class KeyWatch: Sendable {
     let slot = Wakeup()
     /// The highest version of a change other than a load; 0 for none.
     let highestChange = Atomic<UInt64>(0)
-    /// The highest versions that were reported, by their lowest bit; 0 for none.
-    private let changed = Mutex<(even: UInt64, odd: UInt64)>((0, 0))
+    /// The highest version that was reported as a change or a load; 0 for none.
+    private let newest = Atomic<UInt64>(0)
 
     /// Whether a version is as new as all reported changes.
-    ///
-    /// - Parameters:
-    ///   - version: The version.
-    ///   - hasFallback: Whether versions with different lowest bits cannot be compared.
-    /// - Returns: Whether it is.
-    func admits(_ version: UInt64, hasFallback: Bool) -> Bool {
-        let newest = self.changed.withLock { $0 }
-        guard max(newest.even, newest.odd) <= version else { return false }
-        return !hasFallback || [newest.even, newest.odd].allSatisfy { TierSide.areComparable($0, to: version) }
-    }
+    func admits(_ version: UInt64) -> Bool { self.newest.load(ordering: .acquiring) <= version }
 
     fileprivate func notify(version: UInt64, isChange: Bool) {
-        if isChange {
-            self.changed.withLock { newest in
-                if version & 1 == 0 {
-                    newest.even = max(newest.even, version)
-                } else {
-                    newest.odd = max(newest.odd, version)
-                }
-            }
-        }
+        if isChange { self.newest.max(version, ordering: .releasing) }
         self.slot.wake(.signal)
     }
 }

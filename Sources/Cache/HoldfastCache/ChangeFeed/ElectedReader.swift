@@ -56,7 +56,7 @@ final class ElectedReader: Sendable {
     ///
     /// That takes a bus, and one tier for all in which Holdfast may keep a record.
     init?(of cache: any ErasedCache, at position: FeedPosition, in follower: ChangeLogFollower) {
-        guard let tierClient = cache.tierClient, let bus = tierClient.bus, !tierClient.tier.traits.hasFallback,
+        guard let tierClient = cache.tierClient, let bus = tierClient.bus,
             !tierClient.tier.traits.servers.contains(where: \.hasForeignKeys)
         else { return nil }
         self.cache = cache

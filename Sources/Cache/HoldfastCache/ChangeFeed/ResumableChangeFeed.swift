@@ -2,9 +2,6 @@
 
 /// A feed that keeps its changes for a while, so that any process can go on from the position of another one.
 package protocol ResumableChangeFeed: Sendable {
-    /// The tables that the user has named, as in SQL.
-    var tables: [String] { get }
-
     /// Prepares the database for one subscription.
     func openLog() async throws -> any ChangeLog
 }

@@ -356,7 +356,7 @@ package struct TierEditor: Sendable {
         init(_ cache: TierInspector, origin: UInt64) {
             (self.tier, self.namespace) = (cache.tier, cache.namespace)
             self.names = cache.names
-            var outbox = BusOutbox(origin: origin, hasFallback: cache.tier.traits.hasFallback)
+            var outbox = BusOutbox(origin: origin)
             outbox.keyspace = cache.tier.keyspace
             self.outbox = Mutex(outbox)
         }

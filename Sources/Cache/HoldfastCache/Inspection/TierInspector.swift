@@ -138,7 +138,7 @@ package struct TierInspector: Sendable {
     /// How long the server keeps a key; `nil` if it does not tell, or does not have the key.
     package func remainder(of key: String) async throws -> KeyRemainder? {
         let servers = self.tier.traits.servers
-        guard servers.count == 1, !self.tier.traits.hasFallback else { return nil }
+        guard servers.count == 1 else { return nil }
         return try await servers[0].gauge?.lifetime(of: key, in: self.namespace)
     }
 

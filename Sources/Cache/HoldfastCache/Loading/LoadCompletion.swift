@@ -157,7 +157,6 @@ struct LoadCompletion {
         // A value that was loaded without the tier has no version to compare.
         return present.storedAt > self.load.startedAt
             || present.version > version && (self.result.version != nil || self.cache.tierClient == nil)
-                && self.cache.tierClient?.areComparable(present.version, to: version) ?? true
     }
 
     /// Keeps readers from starting a load each while they get a stale value and loaded values are not cached.

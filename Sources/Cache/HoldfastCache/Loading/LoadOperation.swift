@@ -673,7 +673,7 @@ final class LoadOperation: Sendable {
             return self.result(.success(content), from: .reclaimed)
         case .found(let value):
             switch value.freshness {
-            case .fresh where self.mayUse(lookup) && self.isNewEnough(value, for: request):
+            case .fresh where self.level != .source && self.isNewEnough(value, for: request):
                 return self.result(of: value)
             case .revalidating where !request.isBackground && !self.isWarming && self.level == .memory:
                 request.load.needsRefresh.store(true, ordering: .relaxed)
@@ -695,21 +695,16 @@ final class LoadOperation: Sendable {
         }
     }
 
-    /// Whether the level of the load allows a value of the tier.
-    private func mayUse(_ lookup: TierClient.Lookup) -> Bool {
-        self.level == .memory || self.level == .confirmed && lookup.keyState?.isOfSecondary == false
-    }
-
     /// Whether a fresh entry of the tier ends a load.
     ///
     /// A refresh ahead of expiry has to replace the entry, unless another process has loaded the key since, or the
     /// entry is not yet due by the options of this load.
     private func isNewEnough(_ value: TierValue, for request: LoadRequest) -> Bool {
-        guard request.isBackground, !value.content.isNegative, let tierClient = self.cache.tierClient else {
+        guard request.isBackground, !value.content.isNegative else {
             return true
         }
         let version = value.keyState.version
-        if let old = request.stale?.version, version > old, tierClient.areComparable(version, to: old) { return true }
+        if let old = request.stale?.version, version > old { return true }
         let now = self.cache.now
         return Lifetime(value.metadata, age: value.age, options: self.options, now: now).refreshAt > now
     }

@@ -342,11 +342,6 @@ struct EntryTable: Sendable {
         return record.lifetime.fastReadUntil
     }
 
-    /// Sets all versions to the lowest one.
-    mutating func forgetVersions() {
-        for slot in self.slots.indices { self.slots[slot].version = 0 }
-    }
-
     /// Removes an entry from the policy.
     @usableFromInline
     mutating func remove(_ slot: Int32) {

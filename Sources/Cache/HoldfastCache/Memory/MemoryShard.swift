@@ -266,9 +266,6 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
         }
     }
 
-    /// Sets all versions to the lowest one.
-    mutating func forgetVersions() { self.table.forgetVersions() }
-
     /// Removes the entry of a key.
     @inlinable
     mutating func remove(

@@ -81,12 +81,6 @@ final class GuardedTier: Sendable {
     var error: (any Error)? {
         let errors = self.errors.withLock { $0 }
         if let other = errors.other, self.clock.now < other.until { return other.error }
-        if self.traits.usesSecondary {
-            return CacheError(
-                .tierUnavailable,
-                "the primary of the \(self.name) tier is down, and its secondary is in use"
-            )
-        }
         guard self.circuit != .closed else { return nil }
         return errors.outage ?? CacheError(.tierUnavailable, "the \(self.name) tier does not respond")
     }

@@ -90,7 +90,6 @@ extension ShardedTier {
             entries: try self.entries(readings, at: positions, since: known.start, count: keys.count),
             marks: generations
         )
-        reading.isOfSecondary = readings.values.contains { (try? $0.get())?.isOfSecondary == true }
         for case .success(let part) in readings.values { reading.claims.merge(part.claims) { $1 } }
         return reading
     }

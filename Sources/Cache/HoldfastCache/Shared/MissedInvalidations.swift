@@ -57,7 +57,7 @@ extension Cache {
     func messagesWereLost(_ loss: BusPort.Loss) {
         guard self.tierClient != nil || self.peers != nil else { return }
         self.requireRevalidation()
-        guard let tierClient = self.tierClient, !tierClient.tier.traits.hasFallback else {
+        guard let tierClient = self.tierClient else {
             return self.dependents.invalidate(tag: self.service.sourceTag, from: .message)
         }
         self.dependents.invalidate(tag: self.service.sourceTag, from: .suspicion)

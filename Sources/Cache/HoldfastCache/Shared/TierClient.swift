@@ -236,14 +236,13 @@ final class TierClient: Sendable {
                 try await $0.marks(of: tags, in: self.namespace)
             }
         }
-        let isComplete = context.pending.count == 0 && !context.backlogs.hasUndelivered && !self.tier.traits.hasFallback
+        let isComplete = context.pending.count == 0 && !context.backlogs.hasUndelivered
         return verdicts.indices.map { index in
             let name = names[index]
             let entry = reading.entries[index]
             let keyState = KeyState(
                 version: entry.version,
                 generation: reading.marks.current,
-                isOfSecondary: reading.isOfSecondary,
                 coversEarlierInvalidations: isComplete && reading.marks.current > 0,
                 holdOffEnd: self.holdOffEnd(of: entry, for: name, opened: verdicts[index].envelope)
             )
@@ -393,11 +392,6 @@ final class TierClient: Sendable {
             try await self.ask(.read) { try await $0.marks(of: self.storedNames(of: tags), in: self.namespace) }
         }
         return view.invalidation(of: "", tags: own, since: found.generation) != nil
-    }
-
-    /// Whether versions are of the same tier, so that the higher one is newer.
-    func areComparable(_ one: UInt64, to other: UInt64) -> Bool {
-        !self.tier.traits.hasFallback || TierSide.areComparable(one, to: other)
     }
 
     /// The label of the locks under which keys are loaded.

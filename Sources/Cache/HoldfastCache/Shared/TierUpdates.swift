@@ -70,12 +70,6 @@ extension ErasedCache {
         for (index, lookup) in lookups.enumerated() {
             self.count(lookup)
             if case .unavailable(let error) = lookup { throw error }
-            if level == .confirmed, lookup.keyState?.isOfSecondary == true {
-                throw CacheError(
-                    .tierUnavailable,
-                    "the primary of the \(tierClient.tier.name) tier is down, and its secondary cannot confirm a value"
-                )
-            }
             self.dropUnconfirmed(keys[index], by: lookup, since: generation)
             guard case .found(let found) = lookup, level == .memory || found.freshness == .fresh else { continue }
             outer?.inherit(found.metadata.tags, from: self)
@@ -121,21 +115,15 @@ extension ErasedCache {
         let tags = self.generations.tags(update.tags)
         let weight = self.weight(of: key, content: update.content)
         let now = self.now
-        let hasFallback = self.tierClient?.tier.traits.hasFallback ?? false
         self.access(key) { entry, _ in
             if let present = entry.present {
                 let version = present.record.version
-                guard self.tierClient?.areComparable(version, to: update.version) ?? true else {
-                    // The versions are of different tiers, so neither is known to be newer.
-                    entry.edit = .remove(.init(.elsewhere, at: now))
-                    return
-                }
-                if version == update.version, watch.admits(version, hasFallback: hasFallback) {
+                if version == update.version, watch.admits(version) {
                     entry.edit = .confirm(generation: max(present.generation, update.generation))
                 }
                 if version >= update.version { return }
             }
-            guard watch.admits(update.version, hasFallback: hasFallback), update.lifetime.keptUntil > now,
+            guard watch.admits(update.version), update.lifetime.keptUntil > now,
                 self.generations.admits(update.generation, keyText: key.name, tags: tags)
             else { return }
             let attributes = EntryTable.Attributes(
@@ -162,12 +150,6 @@ extension Cache {
         tierClient.remoteChanges.noteAll()
         self.generations.requireRevalidation()
         tierClient.watches.wakeAll()
-    }
-
-    /// Treats all entries of the tier as newer than memory.
-    func forgetVersions() {
-        guard self.tierClient != nil else { return }
-        self.changeAll { shard, _ in shard.forgetVersions() }
     }
 
     /// Applies changes by other processes.
@@ -243,22 +225,17 @@ extension ErasedCache {
             if case .refreshed = change {} else { entry.forgotten = table.loads.supersede(key) }
             // A tier that has lost data may count versions anew.
             guard let present = entry.present?.record,
-                present.storedAt < start || !self.isAsNew(present.version, as: version)
+                present.storedAt < start || present.version < version
             else { return }
             if case .expired = change { entry.expire(at: now) } else { entry.edit = .remove(.init(.removed, at: now)) }
         }
-    }
-
-    /// Whether a version in memory is at least as new as another one.
-    private func isAsNew(_ present: UInt64, as version: UInt64) -> Bool {
-        present >= version && self.tierClient?.areComparable(present, to: version) ?? true
     }
 
     /// Handles a change of a key by another process: removes older entries, and prevents loads from being stored.
     func drop(_ key: BoxedKey, olderThan version: UInt64) {
         let now = self.now
         self.access(key) { entry, table in
-            if let present = entry.present, self.isAsNew(present.record.version, as: version) { return }
+            if let present = entry.present, present.record.version >= version { return }
             entry.forgotten = table.loads.supersede(key, by: version)
             entry.edit = .remove(.init(.elsewhere, at: now))
         }
@@ -268,7 +245,7 @@ extension ErasedCache {
     func expire(_ key: BoxedKey, olderThan version: UInt64) {
         let now = self.now
         self.access(key) { entry, table in
-            if let present = entry.present, self.isAsNew(present.record.version, as: version) { return }
+            if let present = entry.present, present.record.version >= version { return }
             entry.forgotten = table.loads.supersede(key, by: version)
             entry.expire(at: now)
         }
@@ -277,7 +254,7 @@ extension ErasedCache {
     /// Handles a load of a key by another process: the next read of an older entry checks the tier.
     fileprivate func setOutdated(_ key: BoxedKey, by version: UInt64) {
         self.access(key) { entry, _ in
-            guard let present = entry.present, !self.isAsNew(present.record.version, as: version) else { return }
+            guard let present = entry.present, present.record.version < version else { return }
             entry.changeLifetime { $0.setOutdated() }
         }
     }

@@ -24,8 +24,6 @@ struct TierValue: Sendable {
 struct KeyState: Sendable, Hashable {
     var version: UInt64
     let generation: UInt64
-    /// Whether a secondary store has answered, which cannot confirm a value.
-    var isOfSecondary = false
     /// Whether values of this generation or a higher one are newer than all invalidations from before the read.
     var coversEarlierInvalidations = false
     /// Until when a change of the source may still commit (``HoldOff``); `nil` if none was under way.

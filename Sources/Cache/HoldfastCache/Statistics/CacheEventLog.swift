@@ -63,11 +63,6 @@ struct CacheEventLog: CacheObserver {
                 fields: .tier(tier),
                 .error(error)
             )
-        case .tierFellBack(let tier, let error):
-            self.log("shared tier is down; its secondary took over", at: .warning, fields: .tier(tier), .error(error))
-        case .tierReturned(let tier): self.log("shared tier is in use again", at: .info, fields: .tier(tier))
-        case .tierReturnFailed(let tier, let error):
-            self.log("shared tier cannot be used again yet", at: .warning, fields: .tier(tier), .error(error))
         case .unreadable(let cache):
             self.log(
                 "entry of the shared tier is not readable by this program; loading the key",

@@ -40,14 +40,6 @@ public enum CacheEvent: Sendable {
     case tierFailed(cache: String, error: any Error)
     /// The circuit breaker of the shared tier opened, after several failures.
     case tierOutage(tier: String, error: any Error)
-    /// The secondary of a ``FallbackTier`` took over.
-    case tierFellBack(tier: String, error: any Error)
-    /// The primary of a ``FallbackTier`` is in use again, with all changes of the outage.
-    case tierReturned(tier: String)
-    /// The primary of a ``FallbackTier`` cannot be used yet, or the changes of an outage could not be replayed there.
-    ///
-    /// This is tried again after a pause.
-    case tierReturnFailed(tier: String, error: any Error)
     /// The entry in the shared tier cannot be read by this program.
     ///
     /// It counts as a miss.

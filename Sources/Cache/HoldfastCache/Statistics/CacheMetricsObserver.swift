@@ -75,8 +75,6 @@ public final class CacheMetricsObserver: CacheObserver {
             )
         case .tierOutage(let tier, _):
             self.count(CacheNames.tierOutagesTotal, dimensions: [(CacheNames.tier, tier)], by: 1)
-        case .tierFellBack(let tier, _):
-            self.count(CacheNames.tierFallbacksTotal, dimensions: [(CacheNames.tier, tier)], by: 1)
         case .bulkheadFull(let cache):
             self.count(CacheNames.bulkheadTotal, dimensions: [(CacheNames.cache, cache)], by: 1)
         case .written(let cache, _, let duration):
@@ -85,8 +83,7 @@ public final class CacheMetricsObserver: CacheObserver {
             self.count(CacheNames.journalFailuresTotal, dimensions: [(CacheNames.cache, cache)], by: 1)
         // Reports contain these counts.
         case .loadAbandoned, .loadSuperseded, .unlockedFill, .tierFailed, .unreadable, .unshared, .invalidationFailed,
-            .writeFailed, .writeParked, .deadLettersFull, .writesLeft, .journalTorn, .journalUnreadable, .tierReturned,
-            .tierReturnFailed:
+            .writeFailed, .writeParked, .deadLettersFull, .writesLeft, .journalTorn, .journalUnreadable:
             break
         }
     }
@@ -106,7 +103,6 @@ public final class CacheMetricsObserver: CacheObserver {
             self.set(CacheNames.listening, dimensions: [], to: isListening ? 1 : 0)
         }
         if let delay = report.feedDelay { self.set(CacheNames.feedDelay, dimensions: [], to: delay / .seconds(1)) }
-        if let isOut = report.hasFallenBack { self.set(CacheNames.fallenBack, dimensions: [], to: isOut ? 1 : 0) }
         for (service, circuit) in [("tier", report.tier), ("locks", report.locks)] {
             guard let circuit else { continue }
             self.set(CacheNames.circuit, dimensions: [(CacheNames.service, service)], to: circuit.share)

@@ -64,10 +64,6 @@ public enum CacheNames {
     ///
     /// Dimensions: ``tier``.
     public static let tierOutagesTotal = "holdfast_cache_tier_outages_total"
-    /// Counter of switches to a secondary tier.
-    ///
-    /// Dimensions: ``tier``.
-    public static let tierFallbacksTotal = "holdfast_cache_tier_fallbacks_total"
     /// Counter of entries that left the memory.
     ///
     /// Dimensions: ``cache``, ``cause`` (`evicted`, `expired`, `invalidated`, `tooHeavy`; the last also counts as
@@ -135,8 +131,6 @@ public enum CacheNames {
     public static let listening = "holdfast_cache_bus_listening"
     /// Gauge of ``CacheReport/feedDelay``.
     public static let feedDelay = "holdfast_cache_feed_delay_seconds"
-    /// Gauge: 1 while a secondary tier is in use, otherwise 0.
-    public static let fallenBack = "holdfast_cache_tier_fallen_back"
     /// Gauge of a circuit breaker: 0 when closed, 1 when open, 0.5 while one call tries the service.
     ///
     /// Dimensions: ``service`` (`tier`, `locks`).

@@ -15,8 +15,6 @@ public struct CacheReport: Sendable, Hashable {
     public var isListening: Bool?
     /// The circuit breaker of the shared tier; `nil` without one.
     public var tier: CircuitState?
-    /// Whether the secondary of a ``FallbackTier`` is in use; `nil` with another tier.
-    public var hasFallenBack: Bool?
     /// The circuit breaker of the lock service; `nil` without one.
     public var locks: CircuitState?
     /// The parts that do not work; ``CacheService/failures`` has the reasons.
@@ -35,7 +33,6 @@ extension CacheService {
             loads: self.state.withLock { $0.loads },
             isListening: self.bus?.isListening,
             tier: self.tier?.circuit,
-            hasFallenBack: self.tier.flatMap { $0.traits.hasFallback ? $0.traits.usesSecondary : nil },
             locks: self.locks?.circuit,
             failing: Set(self.failures.keys),
             feedDelay: self.state.withLock { $0.feeds }.values.map(\.delay).max()

@@ -151,9 +151,9 @@ extension CacheTier {
     /// The longest timeout of the wrapped tiers; unknown without any, or if one is unknown.
     public var timeout: Duration? { self.wrapped.longestTimeout }
 
-    /// Whether all wrapped tiers do; `false` without any, and for a ``FallbackTier``.
+    /// Whether all wrapped tiers do; `false` without any.
     public var keepsLoadLocks: Bool {
-        !self.wrapped.isEmpty && !self.traits.hasFallback && self.wrapped.allSatisfy(\.keepsLoadLocks)
+        !self.wrapped.isEmpty && self.wrapped.allSatisfy(\.keepsLoadLocks)
     }
 
     /// The largest uncertainty of the wrapped tiers; zero without any.
@@ -251,9 +251,6 @@ public struct TierReading: Sendable {
     public var entries: [TierEntry]
     /// The generations of the namespace.
     public var marks: TierMarks
-    /// Whether the secondary of a ``FallbackTier`` has answered, which lacks the changes of processes that reach the
-    /// primary.
-    var isOfSecondary = false
     /// Returns the generation of a tag, if the tier has read it together with the entries.
     package var generationOfTag: (@Sendable (String) -> UInt64?)?
     /// Who has the claims of the keys that a read for a ``TierReadPurpose/claimant`` has not found.

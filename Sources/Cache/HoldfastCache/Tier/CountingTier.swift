@@ -66,8 +66,8 @@ package struct InvalidEntries: Sendable {
         guard key == nil || key != self.spared, let own = Envelope.generation(of: head),
             !Envelope.hasHoldOff(head)
         else { return false }
-        // Generations follow the clock, so one that is decades ahead was doubled by a `FallbackTier`.
-        return (own > self.generation &+ self.generation / 2 ? TierSide.primary.inward(own) : own) < self.generation
+        // Generations follow the clock, so one that is decades ahead was doubled by the `FallbackTier` of 0.7.
+        return (own > self.generation &+ self.generation / 2 ? own / 2 : own) < self.generation
     }
 }
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// What a tier offers beyond ``CacheTier``: counts for operators, replicas, a secondary store.
+/// What a tier offers beyond ``CacheTier``: counts for operators, replicas, claims of loads.
 ///
 /// A tier that forwards calls inherits the servers of the tiers that it names in ``CacheTier/wrapped``. It does not inherit
 /// the abilities whose calls would bypass it, and the service logs which ones those are.
@@ -26,10 +26,8 @@ public struct TierTraits: Sendable {
         package var isInProcess = false
     }
 
-    /// The tiers that keep the entries: all shards, and the primary of a fallback tier.
+    /// The tiers that keep the entries, such as all shards.
     package var servers: [Server]
-    /// The tiers that switch between two stores.
-    var fallbacks: [any SwitchingTier] = []
     /// The names of the abilities that a wrapped tier has, and that a tier of the user does not pass on.
     var withheld: Set<String> = []
 
@@ -61,12 +59,6 @@ public struct TierTraits: Sendable {
 
     // MARK: - Reading and creating traits
 
-    /// Whether the lowest bit of versions and generations tells which of two stores they are from.
-    package var hasFallback: Bool { !self.fallbacks.isEmpty }
-
-    /// Whether a secondary store is in use.
-    var usesSecondary: Bool { self.fallbacks.contains { $0.isOut } }
-
     /// Describes a tier that keeps entries itself.
     package init(server tier: any CacheTier, configure: (inout Server) -> Void = { _ in }) {
         self.servers = [Server(tier: tier)]
@@ -86,7 +78,6 @@ public struct TierTraits: Sendable {
     init(of wrapped: [any CacheTier]) {
         let all = wrapped.map(\.traits)
         self.servers = all.flatMap(\.servers)
-        self.fallbacks = all.flatMap(\.fallbacks)
         self.withheld = Set(all.flatMap(\.withheld))
     }
 }
@@ -103,50 +94,5 @@ extension TierTraits {
     /// What fails is left to the next program.
     func enforceSizeLimits() async {
         for server in self.servers { try? await server.sizeLimit?.enforceSizeLimit() }
-    }
-}
-
-/// A tier that switches to a secondary store while its primary is down.
-protocol SwitchingTier: Sendable {
-    /// Whether the secondary is in use.
-    var isOut: Bool { get }
-    /// Reports each change of the store in use, outside of all locks.
-    func watch(_ listener: @escaping @Sendable (TierSwitch) -> Void)
-}
-
-/// A change of the store that a ``SwitchingTier`` uses.
-enum TierSwitch: Sendable {
-    case toSecondary(any Error)
-    case toPrimary
-    /// The primary has got changes that a process had recorded.
-    case replayed
-    /// The primary could not be used again, so the secondary stays in use.
-    case failed(any Error)
-}
-
-/// Which of two tiers a version or a generation is from.
-///
-/// Its lowest bit is that of the tier.
-enum TierSide: UInt64, Sendable {
-    case primary = 0
-    case secondary = 1
-
-    /// Adds the tier to a version or generation; 0 stays 0.
-    func outward(_ number: UInt64) -> UInt64 { number == 0 ? 0 : number << 1 | self.rawValue }
-
-    /// Adds the tier to the current generation of a namespace.
-    ///
-    /// Unlike other numbers, 0 gets the bit of the tier too, so that the generations of both tiers always differ.
-    func outwardGeneration(_ generation: UInt64) -> UInt64 { generation << 1 | self.rawValue }
-
-    /// Removes the tier from a number.
-    func inward(_ number: UInt64) -> UInt64 { number >> 1 }
-
-    /// Whether a number is from this tier, or 0.
-    func owns(_ number: UInt64) -> Bool { number == 0 || number & 1 == self.rawValue }
-
-    /// Whether two numbers can be compared: they are from the same tier, or one is 0.
-    static func areComparable(_ one: UInt64, to other: UInt64) -> Bool {
-        one == 0 || other == 0 || one & 1 == other & 1
     }
 }

@@ -152,7 +152,7 @@ final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Senda
         // A write with the lock can still follow with a lower version, and has to learn of this one.
         if state.lock == .missing { seen.holdOffEnd = self.endOfWholeHoldOff }
         // The tier accepts the write if it has dropped the entry of another writer.
-        if !state.wasReplaced, self.watch.admits(seen.version, hasFallback: self.tierClient.tier.traits.hasFallback) {
+        if !state.wasReplaced, self.watch.admits(seen.version) {
             let version = try await self.cache.replace(
                 .nothing(seen),
                 of: self.key,
@@ -172,7 +172,7 @@ final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Senda
         let state = self.state.withLock { $0 }
         guard let version = state.heldOff?.version, !state.wasChanged else { return true }
         let change = self.watch.highestChange.load(ordering: .relaxed)
-        return change > version || !self.tierClient.areComparable(change, to: version)
+        return change > version
     }
 
     private var endOfWholeHoldOff: Int64? { self.tierClient.holdOff.map { self.cache.memory.now.after($0.duration) } }

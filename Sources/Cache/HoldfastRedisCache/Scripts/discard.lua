@@ -12,7 +12,7 @@ local generation = string.match(head, '^HFC2[VG][ %x]+\nHFE...(........)')
 if not generation then return 0 end
 local high, low = struct.unpack('>I4I4', generation)
 local own, limit = high * 2 ^ 32 + low, tonumber(ARGV[1])
--- As in InvalidEntries: a FallbackTier has doubled it.
+-- As in InvalidEntries: the FallbackTier of 0.7 has doubled it.
 if own > limit * 1.5 then own = own / 2 end
 if own >= limit then return 0 end
 -- The hold-off is the last tag, and EntryHead.longest bytes include all tags.

@@ -44,7 +44,7 @@ public import Hummingbird
 /// expired. The response to a refused session deletes its cookie.
 ///
 /// Values are JSON of at most 8 MiB, and keys have at most 1,024 bytes. A value without an expiration time is kept for
-/// ten years. Reading a value as another type returns `nil`. A `FallbackTier` is refused.
+/// ten years. Reading a value as another type returns `nil`.
 ///
 /// On Redlock, a running service fills a server that is new or has restarted, and moves the values of Holdfast 0.4 to all
 /// servers. Until then, calls can throw `tierUnavailable` while another server is down. They also do for a driver that
@@ -77,8 +77,7 @@ public struct HoldfastPersistDriver: PersistDriver {
     ///   - name: The namespace that separates the values from those of other drivers and caches. It must be the same in
     ///     all processes and have 1 to `CacheLimits.maximumNamespace` bytes.
     ///   - clock: The clock that measures the duration of calls. Replace it in tests.
-    /// - Throws: `CacheError` with code `invalidArgument` if the length of the name is invalid, or if the tier is a
-    ///   `FallbackTier`. A `FallbackTier` switches between two stores, so a key could be created once in each.
+    /// - Throws: `CacheError` with code `invalidArgument` if the length of the name is invalid.
     public init(
         _ tier: any CacheTier,
         name: String = "persist",

@@ -100,12 +100,7 @@ public final class HealthCheck: Sendable {
     /// Checks the state that the cache service has recorded, without a call to the tier.
     private static func check(_ caches: CacheService) -> HealthReport.Check {
         let report = caches.report()
-        // The secondary tier covers for the primary one.
-        let failing = CachePart.all.filter {
-            report.failing.contains($0) && ($0 != .tier || report.hasFallenBack != true)
-        }
-        var problems = failing.map(\.symptom)
-        if report.hasFallenBack == true { problems.append("the secondary tier is in use") }
+        let problems = CachePart.all.filter(report.failing.contains).map(\.symptom)
         guard !problems.isEmpty else { return HealthReport.Check(status: .pass) }
         return HealthReport.Check(status: .warn, output: problems.joined(separator: "; "))
     }

@@ -39,12 +39,6 @@ package struct ValueStore: Sendable {
     /// Creates a store on a tier.
     package init(_ tier: any CacheTier, name: String, clock: any LeaseClock) throws(CacheError) {
         try CacheLimits.check([], in: name)
-        guard !tier.traits.hasFallback else {
-            throw CacheError(
-                .invalidArgument,
-                "a FallbackTier cannot hold sessions, because a key could be created in both of its tiers; use one of them"
-            )
-        }
         self.storage = ValueStorage(tier: tier, namespace: name)
         self.name = name
         self.clock = clock

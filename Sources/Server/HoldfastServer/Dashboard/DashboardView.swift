@@ -112,7 +112,6 @@ struct DashboardView {
             "loads": .integer(Int64(report.loads)),
             "listening": report.isListening.map(JSONValue.bool) ?? .null,
             "tier": .optional(report.tier?.rawValue),
-            "fallen_back": report.hasFallenBack.map(JSONValue.bool) ?? .null,
             "locks": .optional(report.locks?.rawValue),
             "caches": .array(
                 report.caches.sorted { $0.key < $1.key }.map { name, statistics in

@@ -217,8 +217,6 @@ struct PersistDriverTests {
         let large = String(repeating: "v", count: CacheLimits.largestValue)
         #expect(await code { try await driver.create(key: "key", value: large) } == .invalidArgument)
         #expect(await code { _ = try HoldfastPersistDriver(self.tier, name: "") } == .invalidArgument)
-        let pair = FallbackTier(primary: self.tier, secondary: MemoryCacheTier())
-        #expect(await code { _ = try HoldfastPersistDriver(pair) } == .invalidArgument)
     }
 }
 

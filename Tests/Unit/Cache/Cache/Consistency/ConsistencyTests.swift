@@ -153,27 +153,6 @@ struct ConsistencyTests {
         }
     }
 
-    @Test("the secondary of a fallback tier confirms nothing")
-    func fallback() throws {
-        try simulate { clock in
-            let primary = MemoryCacheTier(clock: clock)
-            let tier = FallbackTier(primary: primary, secondary: MemoryCacheTier(clock: clock), clock: clock)
-            let service = try CacheService(tier: tier, clock: clock)
-            let cache = try service.sharedCache("test", of: String.self, keyedBy: String.self)
-            try await withCacheService(service) { _ in
-                try await cache.set("old", for: "k")
-                #expect(try await cache.get("k", consistency: .confirmed) == "old")
-                primary.fault = .fail
-                while !tier.isOut { _ = try? await tier.read([], in: "test") }
-                try await cache.set("new", for: "k")
-                #expect(await code { _ = try await cache.get("k", consistency: .confirmed) } == .tierUnavailable)
-                primary.fault = .none
-                try await clock.wait { !tier.isOut }
-                #expect(try await cache.get("k", consistency: .confirmed) == nil)
-            }
-        }
-    }
-
     @Test("the absence of a value is confirmed like a value, and an error backs off")
     func negativeAndErrors() throws {
         try simulateNodes(2, options: lenient) { shared, nodes in

@@ -287,7 +287,7 @@ struct CacheOperatorTests {
         try simulate { clock in
             let tier = OpenTier(clock)
             let shop = try await Shop(
-                FallbackTier(primary: tier, secondary: MemoryCacheTier(clock: clock), clock: clock),
+                tier,
                 bus: nil,
                 clock: clock
             )
@@ -302,7 +302,7 @@ struct CacheOperatorTests {
 
             tier.refusesReports.store(true, ordering: .relaxed)
             try await clock.sleep(for: .seconds(3))
-            #expect(shop.service.report().failing == [.reports] && shop.service.report().hasFallenBack == false)
+            #expect(shop.service.report().failing == [.reports])
             try await shop.read("a")
             #expect(shop.products.statistics().tierFailures == 0)
             await shop.stop()

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import CacheTestSupport
 import HoldfastCache
 import HoldfastCore
+import HoldfastTestSupport
 import HoldfastTesting
 import Synchronization
 import Testing
@@ -99,11 +101,11 @@ struct ShardedTierTests {
 
     @Test
     func `a tier that combines others counts time as coarsely as the coarsest of them`() throws {
-        let (exact, coarse) = (MemoryCacheTier(), PickyTier(MemoryCacheTier(), timeUncertainty: .seconds(2)))
+        let exact = MemoryCacheTier()
+        var coarse = ForwardingTier(inner: MemoryCacheTier())
+        coarse.timeUncertainty = .seconds(2)
         let sharded = try ShardedTier([ShardedTier.Shard("a", tier: exact), ShardedTier.Shard("b", tier: coarse)])
         #expect(sharded.timeUncertainty == .seconds(2))
-        #expect(FallbackTier(primary: exact, secondary: coarse).timeUncertainty == .seconds(2))
-        #expect(FallbackTier(primary: coarse, secondary: exact).timeUncertainty == .seconds(2))
     }
     private let keys = (0..<60).map { "k\($0)" }
 

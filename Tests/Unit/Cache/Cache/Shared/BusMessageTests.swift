@@ -128,14 +128,6 @@ struct BusOutboxTests {
         #expect(outbox.isEmpty)
     }
 
-    @Test("sends the highest version of each of two tiers, which cannot be compared")
-    func sides() {
-        var outbox = BusOutbox(origin: 1, hasFallback: true)
-        for version: UInt64 in [4, 7, 6, 5, 2] { outbox.add(.changed(key: "k", version: version), in: "n") }
-        let changes = outbox.next()?.changes
-        #expect(changes == [.changed(key: "k", version: 6), .changed(key: "k", version: 7)])
-    }
-
     @Test("sends an invalidation once for each cache and scope, with its highest generation")
     func invalidations() {
         var outbox = BusOutbox(origin: 1)

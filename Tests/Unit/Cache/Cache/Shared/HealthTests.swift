@@ -217,31 +217,6 @@ struct HealthTests {
         }
     }
 
-    @Test("what a job has removed in the secondary reaches the primary by a process that noticed no outage")
-    func fallbackReplay() throws {
-        try simulate { clock in
-            let (primary, secondary) = (MemoryCacheTier(clock: clock), MemoryCacheTier(clock: clock))
-            func process(_ body: (CacheService, SharedCache<String, String>) async throws -> Void) async throws {
-                let tier = FallbackTier(primary: primary, secondary: secondary, clock: clock)
-                try await withCacheService(try CacheService(tier: tier, clock: clock)) {
-                    try await body($0, $0.sharedCache("test"))
-                }
-            }
-            try await process { _, cache async throws in
-                try await clock.sleep(for: .seconds(2))
-                #expect(try await cache.value(for: "key") { "old" } == "old")
-                primary.fault = .fail
-                try await process { service, job in
-                    while (try? await job.remove("key")) == nil {}
-                    #expect(service.report().failing == [.tier])
-                }
-                primary.fault = .none
-                try await clock.sleep(for: .seconds(2))
-                #expect(try await cache.value(for: "key") { "new" } == "new")
-            }
-        }
-    }
-
     @Test("removals and messages that are lost at the end are reported")
     func lostAtTheEnd() throws {
         try simulate { clock in

@@ -10,31 +10,6 @@ import Testing
 
 @Suite("A tier behind another one", .timeLimit(.minutes(15)))
 struct WrappedTierTests {
-    enum Wrapper: CaseIterable {
-        case shard, forwarding, silentForwarding
-    }
-
-    @Test("a secondary tier confirms no value", arguments: Wrapper.allCases)
-    func secondary(behind wrapper: Wrapper) throws {
-        try simulate { clock in
-            let primary = MemoryCacheTier(clock: clock)
-            let fallback = FallbackTier(primary: primary, secondary: MemoryCacheTier(clock: clock), clock: clock)
-            let tier: any CacheTier =
-                wrapper == .shard
-                ? try ShardedTier([.init("a", tier: fallback)], clock: clock)
-                : ForwardingTier(inner: fallback, namesInner: wrapper == .forwarding)
-            try await withCacheService(try CacheService(tier: tier, clock: clock)) { caches in
-                let cache = try caches.sharedCache("test", of: String.self, keyedBy: String.self)
-                primary.fault = .fail
-                while !fallback.isOut { _ = try? await fallback.read([], in: "test") }
-                try await cache.set("v", for: "k")
-                let error = await #expect(throws: CacheError.self) { try await cache.get("k", consistency: .confirmed) }
-                #expect(error?.message.contains("secondary cannot confirm") == true)
-                #expect(caches.report().hasFallenBack == (wrapper == .silentForwarding ? nil : true))
-            }
-        }
-    }
-
     @Test func `a tier of the user names the abilities that it does not pass on, also behind shards`() throws {
         struct Able: CacheTier {
             private let inner = MemoryCacheTier()
@@ -64,9 +39,7 @@ struct WrappedTierTests {
 
     @Test("a tier has the settings and the servers of the one that it names")
     func traits() async throws {
-        let fallback = FallbackTier(primary: MemoryCacheTier(name: "first"), secondary: MemoryCacheTier())
-        let tier = ForwardingTier(inner: ForwardingTier(inner: fallback))
+        let tier = ForwardingTier(inner: ForwardingTier(inner: MemoryCacheTier(name: "first")))
         #expect(tier.traits.servers.map(\.tier.name) == ["first"])
-        #expect(tier.traits.hasFallback)
     }
 }

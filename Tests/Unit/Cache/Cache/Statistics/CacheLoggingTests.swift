@@ -37,14 +37,14 @@ struct CacheLoggingTests {
             .loaded(cache: "c", duration: time, isBackground: true),
             .loadFailed(cache: "c", duration: time, error: error),
             .loadAbandoned(cache: "c"), .loadSuperseded(cache: "c"), .staleServed(cache: "c", reason: .error),
-            .unlockedFill(cache: "c", error: error), .tierFailed(cache: "c", error: error), .tierReturned(tier: "t"),
+            .unlockedFill(cache: "c", error: error), .tierFailed(cache: "c", error: error),
             .unreadable(cache: "c"), .unshared(cache: "c"), .timed(cache: "c", step: .tierRead, duration: time),
             .written(cache: "c", count: 1, duration: time), .writeFailed(cache: "c", count: 1, error: error),
             .writesLeft(cache: "c", count: 1), .journalTorn(cache: "c", bytes: 1),
         ]
         let serious: [CacheEvent] = [
-            .tierOutage(tier: "t", error: error), .tierFellBack(tier: "t", error: error),
-            .tierReturnFailed(tier: "t", error: error), .invalidationFailed(cache: "c", error: error),
+            .tierOutage(tier: "t", error: error),
+            .invalidationFailed(cache: "c", error: error),
             .bulkheadFull(cache: "c"), .deadLettersFull(cache: "c"),
             .writeParked(cache: "c", attempts: 3, error: error),
             .journalUnreadable(cache: "c", count: 1),
