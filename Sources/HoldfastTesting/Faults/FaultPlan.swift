@@ -61,7 +61,7 @@ public struct FaultPlan: Sendable, Hashable {
     }
 
     /// Returns a random outcome for one request.
-    func requestFate(using generator: inout SeededGenerator) -> RequestFate {
+    package func requestFate(using generator: inout SeededGenerator) -> RequestFate {
         var fate = RequestFate()
         if !generator.chance(self.requestLoss) { fate.arrivals.append(self.messageDelay(using: &generator)) }
         if generator.chance(self.duplication) {
@@ -73,7 +73,7 @@ public struct FaultPlan: Sendable, Hashable {
     }
 
     /// Returns random arrival delays for one signal: none if it is lost, two if it is duplicated.
-    func signalArrivals(using generator: inout SeededGenerator) -> [Duration] {
+    package func signalArrivals(using generator: inout SeededGenerator) -> [Duration] {
         var arrivals: [Duration] = []
         if !generator.chance(self.signalLoss) { arrivals.append(generator.duration(in: self.signalDelay)) }
         if generator.chance(self.signalDuplication) {
@@ -84,9 +84,11 @@ public struct FaultPlan: Sendable, Hashable {
 }
 
 /// The outcome of one request.
-struct RequestFate {
+package struct RequestFate {
     /// The delay after which each copy of the request arrives.
-    var arrivals: [Duration] = []
+    package var arrivals: [Duration] = []
     /// The delay of the replies, or `nil` when they are lost.
-    var reply: Duration?
+    package var reply: Duration?
+
+    package init() {}
 }

@@ -3,13 +3,13 @@
 internal import Synchronization
 
 /// A call that ends with its first reply or at its deadline.
-final class PendingCall<Reply: Sendable>: Sendable {
+package final class PendingCall<Reply: Sendable>: Sendable {
     private let continuation: Mutex<CheckedContinuation<Reply, any Error>?>
 
-    init(_ continuation: CheckedContinuation<Reply, any Error>) { self.continuation = Mutex(continuation) }
+    package init(_ continuation: CheckedContinuation<Reply, any Error>) { self.continuation = Mutex(continuation) }
 
     /// Ends the call, unless it has already ended.
-    func finish(_ result: Result<Reply, any Error>) {
+    package func finish(_ result: Result<Reply, any Error>) {
         let continuation = self.continuation.withLock { continuation in
             defer { continuation = nil }
             return continuation

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastTestSupport
 import HoldfastTesting
 
 /// The fault of one server of three; without `leader` in its name, it hits a follower or any server of Redlock.

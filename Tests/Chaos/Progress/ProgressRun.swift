@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Holdfast
+import HoldfastTestSupport
 import HoldfastTesting
 
 /// A run that judges progress: new workers hold locks while one server fails, and the checks run meanwhile.

@@ -2,6 +2,7 @@
 
 import CacheTestSupport
 import Holdfast
+import HoldfastTestSupport
 import HoldfastTesting
 import PostgresTestSupport
 

@@ -4,6 +4,7 @@ import CacheTestSupport
 import Foundation
 import Holdfast
 import HoldfastPostgresClient
+import HoldfastTestSupport
 import HoldfastTesting
 
 /// A schedule and messages whose effects commit together with their records.

@@ -2,6 +2,7 @@
 
 import CacheTestSupport
 import Foundation
+import HoldfastTestSupport
 import HoldfastTesting
 
 /// Causes one fault after another, and records what each allows the store to do.

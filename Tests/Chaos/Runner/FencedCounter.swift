@@ -3,6 +3,7 @@
 import CacheTestSupport
 import Foundation
 import Holdfast
+import HoldfastTestSupport
 import HoldfastTesting
 
 /// A number in a `FencedFile` that all workers increase.

@@ -3,6 +3,7 @@
 import Holdfast
 import HoldfastCore
 import HoldfastPostgresClient
+import HoldfastTestSupport
 import HoldfastTesting
 import Synchronization
 

@@ -3,6 +3,7 @@
 import CacheTestSupport
 import Foundation
 import Holdfast
+import HoldfastTestSupport
 import HoldfastTesting
 
 /// The work of a worker that must be done once: messages that are delivered many times, and a schedule.

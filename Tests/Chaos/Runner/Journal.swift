@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import HoldfastTestSupport
 import HoldfastTesting
 
 /// The history of a run: one file to which the driver and all workers append lines of JSON.

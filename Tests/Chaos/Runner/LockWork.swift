@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Holdfast
+import HoldfastTestSupport
 import HoldfastTesting
 
 /// The operations of a worker on one lock; each returns whether the lock was granted.

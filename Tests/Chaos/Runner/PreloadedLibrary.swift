@@ -2,6 +2,7 @@
 
 import Foundation
 import HoldfastCore
+import HoldfastTestSupport
 import HoldfastTesting
 
 /// The library `preload.c`, which gives the processes that load it a name server and a slow disk.

@@ -4,6 +4,7 @@ import CacheTestSupport
 import Foundation
 import Holdfast
 import HoldfastRedis
+import HoldfastTestSupport
 import HoldfastTesting
 
 /// The run of one store: work with faults, work without them, and then the checks.

@@ -7,6 +7,7 @@ import HoldfastCache
 import HoldfastFileCache
 import HoldfastPostgresCache
 import HoldfastRedisCache
+import HoldfastTestSupport
 import HoldfastTesting
 import Synchronization
 

@@ -2,6 +2,7 @@
 
 import CacheTestSupport
 import Foundation
+import HoldfastTestSupport
 import HoldfastTesting
 
 /// The worker processes of a run, and their connections to the servers.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import HoldfastTestSupport
 import HoldfastTesting
 
 /// `make soak`: lets the service in Service live through its Days on each store, and asks the Judge.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastTestSupport
 import HoldfastTesting
 
 // Counters that several tasks of all processes increment and take at the same time.

@@ -2,7 +2,8 @@
 
 package import HoldfastCache
 import HoldfastCore
-package import HoldfastTesting
+package import HoldfastTestSupport
+import HoldfastTesting
 import Synchronization
 
 /// A row of the source of ``CacheWorkload``.

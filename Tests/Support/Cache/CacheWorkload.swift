@@ -2,7 +2,8 @@
 
 package import HoldfastCache
 package import HoldfastCore
-package import HoldfastTesting
+package import HoldfastTestSupport
+import HoldfastTesting
 import Synchronization
 
 /// One process that reads and changes shared caches at random in all the ways that there are, and records a history.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastTesting
+package import HoldfastTestSupport
+import HoldfastTesting
 
 /// A history, and what the checker says about it.
 package struct CheckedRun: Sendable {

@@ -3,8 +3,8 @@
 package import HoldfastCache
 import HoldfastCommands
 import HoldfastRedisCache
-import HoldfastTestSupport
-package import HoldfastTesting
+package import HoldfastTestSupport
+import HoldfastTesting
 import Testing
 
 /// `holdfast cache` on a Redis server, with a cache that no other test uses.

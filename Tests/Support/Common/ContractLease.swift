@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastTesting
+import HoldfastTesting
 
 extension StoreContract.Case {
     /// The length of leases that run out in this case on a store in real time: each step has seconds for itself.

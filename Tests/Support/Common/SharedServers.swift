@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastTesting
+import HoldfastTesting
 
 /// The servers that all integration tests of a run share: one of each kind.
 ///

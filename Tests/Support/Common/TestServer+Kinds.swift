@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastSystem
-package import HoldfastTesting
+import HoldfastTesting
 
 extension TestServer {
     /// Starts a `nats-server`; the environment variable `HOLDFAST_NATS_SERVER` selects another one than Debian's.

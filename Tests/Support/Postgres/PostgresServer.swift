@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import HoldfastCore
 package import HoldfastPostgresClient
 import HoldfastSystem
-import HoldfastTestSupport
-package import HoldfastTesting
+package import HoldfastTestSupport
+import HoldfastTesting
 import Synchronization
 import Testing
 

@@ -4,7 +4,7 @@ package import HoldfastCache
 import HoldfastRedis
 package import HoldfastRedisCache
 package import HoldfastTestSupport
-package import HoldfastTesting
+import HoldfastTesting
 import Synchronization
 import Testing
 

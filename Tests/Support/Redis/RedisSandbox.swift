@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastRedis
-import HoldfastTestSupport
-package import HoldfastTesting
+package import HoldfastTestSupport
+import HoldfastTesting
 
 /// A part of the shared Redis server for one test: the keys of its locks begin with a prefix that no other test has.
 package struct RedisSandbox: Sendable {

@@ -3,7 +3,7 @@
 import HoldfastCore
 package import HoldfastRedis
 import HoldfastTestSupport
-package import HoldfastTesting
+import HoldfastTesting
 import Testing
 
 extension RedisServer {

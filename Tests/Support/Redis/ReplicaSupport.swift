@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCache
-import HoldfastTestSupport
-package import HoldfastTesting
+package import HoldfastTestSupport
+import HoldfastTesting
 import Testing
 
 extension RedisServer {

@@ -5,8 +5,8 @@ import HoldfastHazelcast
 package import HoldfastKeyValue
 import HoldfastMemcached
 import HoldfastNATS
-import HoldfastTestSupport
-package import HoldfastTesting
+package import HoldfastTestSupport
+import HoldfastTesting
 import Testing
 
 /// The kinds of servers that keep entries of caches and no locks.

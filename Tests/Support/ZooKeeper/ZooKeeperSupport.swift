@@ -3,7 +3,7 @@
 package import Holdfast
 package import HoldfastCore
 package import HoldfastTestSupport
-package import HoldfastTesting
+import HoldfastTesting
 package import HoldfastZooKeeper
 import Synchronization
 

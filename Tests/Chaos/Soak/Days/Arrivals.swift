@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastTestSupport
 import HoldfastTesting
 
 /// Clients that arrive at their own pace, however slow the service is.

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastTestSupport
 import HoldfastTesting
 
 /// An ensemble of three that is 2 ms away, for the locks and jobs of the service.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import HoldfastTestSupport
 import HoldfastTesting
 import ShopAPI
 import Synchronization

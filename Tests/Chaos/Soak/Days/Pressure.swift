@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastTestSupport
 import HoldfastTesting
 
 /// Something that makes the service busy or slow, while nothing fails.

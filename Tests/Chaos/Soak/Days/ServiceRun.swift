@@ -2,6 +2,7 @@
 
 import Foundation
 import HoldfastCore
+import HoldfastTestSupport
 import HoldfastTesting
 import ShopAPI
 import Synchronization

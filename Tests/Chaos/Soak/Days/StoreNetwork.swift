@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastTestSupport
 import HoldfastTesting
 
 /// The proxies between Holdfast and the servers of its store.

@@ -3,6 +3,7 @@
 import HoldfastCache
 import HoldfastFileCache
 import HoldfastSQLiteClient
+import HoldfastTestSupport
 import HoldfastTesting
 import Testing
 

@@ -5,6 +5,7 @@ import HoldfastHazelcast
 import HoldfastMemcached
 import HoldfastNATS
 import HoldfastSystem
+import HoldfastTestSupport
 import HoldfastTesting
 import NIOCore
 import Synchronization

@@ -3,6 +3,7 @@
 import GRDB
 import HoldfastCore
 import HoldfastGRDB
+import HoldfastTestSupport
 import HoldfastTesting
 
 struct Player: Codable, Identifiable, FetchableRecord, PersistableRecord, Sendable, Hashable {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastSystem
-import HoldfastTestSupport
 import Testing
 
+@testable import HoldfastTestSupport
 @testable import HoldfastTesting
 @testable import HoldfastZooKeeper
 

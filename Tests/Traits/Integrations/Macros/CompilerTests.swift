@@ -2,6 +2,7 @@
 
 #if Macros
 import Foundation
+import HoldfastTestSupport
 import HoldfastTesting
 import Testing
 

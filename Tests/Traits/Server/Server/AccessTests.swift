@@ -5,6 +5,7 @@ import Foundation
 import HoldfastAccess
 import HoldfastAudit
 import HoldfastHTTP
+import HoldfastTestSupport
 import HoldfastTesting
 import Hummingbird
 import HummingbirdTesting

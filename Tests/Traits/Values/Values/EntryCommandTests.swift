@@ -8,6 +8,7 @@ import HoldfastCodec
 import HoldfastCompression
 import HoldfastEncryption
 import HoldfastRedisCache
+import HoldfastTestSupport
 import HoldfastTesting
 import Testing
 

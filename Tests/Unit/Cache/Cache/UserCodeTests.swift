@@ -2,6 +2,7 @@
 
 import Foundation
 import HoldfastCache
+import HoldfastTestSupport
 import HoldfastTesting
 import Synchronization
 import Testing

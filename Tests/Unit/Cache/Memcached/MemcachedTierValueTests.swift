@@ -2,6 +2,7 @@
 
 import HoldfastCache
 import HoldfastKeyValue
+import HoldfastTestSupport
 import HoldfastTesting
 import NIOCore
 import Testing

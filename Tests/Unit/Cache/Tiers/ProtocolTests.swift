@@ -2,6 +2,7 @@
 
 import HoldfastCache
 import HoldfastRequestClient
+import HoldfastTestSupport
 import HoldfastTesting
 import NIOCore
 import Testing

@@ -2,6 +2,7 @@
 
 import Foundation
 import HoldfastSystem
+import HoldfastTestSupport
 import HoldfastTesting
 import Synchronization
 

@@ -3,6 +3,7 @@
 import Foundation
 import HoldfastCodec
 import HoldfastCompression
+import HoldfastTestSupport
 import HoldfastTesting
 import Testing
 

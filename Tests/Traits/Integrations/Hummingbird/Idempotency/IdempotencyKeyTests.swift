@@ -5,7 +5,6 @@ import Holdfast
 import HoldfastCache
 import HoldfastCore
 import HoldfastHTTP
-import HoldfastHTTP
 import HoldfastHummingbird
 import HoldfastTestSupport
 import HoldfastTesting

@@ -5,6 +5,7 @@ import GRDB
 import HoldfastGRDB
 import HoldfastHummingbird
 import HoldfastMacros
+import HoldfastTestSupport
 import HoldfastTesting
 import Hummingbird
 import HummingbirdTesting

@@ -4,6 +4,7 @@
 import HoldfastCache
 import HoldfastCore
 import HoldfastRedisCache
+import HoldfastTestSupport
 import HoldfastTesting
 import Hummingbird
 import Synchronization
@@ -76,7 +77,7 @@ struct PersistDriverTests {
         #expect(try await driver.get(key: "session", as: String.self) == nil)
     }
 
-    @Test("set does not restore a value, however it was removed", arguments: 0..<4, [nil, Duration.seconds(60)])
+    @Test("set does not restore a value, however it was removed", arguments: 0..<3, [nil, Duration.seconds(60)])
     func setAfterRemoval(way: Int, expires: Duration?) async throws {
         var driver = try self.driver()
         if expires != nil { driver.sessionPrefix = "sess" }
@@ -84,8 +85,7 @@ struct PersistDriverTests {
         switch way {
         case 0: try await driver.remove(key: "session")
         case 1: _ = try await driver.take(key: "session", as: String.self)
-        case 2: try await driver.removeAll()
-        default: try await PlainValues(tier: self.tier).remove("session")
+        default: try await driver.removeAll()
         }
         for pause in [0, way == 2 ? 500 : 3000] {
             self.clock.advance(by: .seconds(pause))

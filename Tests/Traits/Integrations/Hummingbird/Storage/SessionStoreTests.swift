@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird
+import HoldfastTestSupport
 import HoldfastTesting
 import HoldfastWeb
 import Logging

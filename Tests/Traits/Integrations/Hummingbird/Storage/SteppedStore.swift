@@ -2,6 +2,7 @@
 
 #if Hummingbird
 import HoldfastCache
+import HoldfastTestSupport
 import HoldfastTesting
 import Synchronization
 

@@ -2,6 +2,7 @@
 
 import CacheTestSupport
 import HoldfastCache
+import HoldfastTestSupport
 import HoldfastTesting
 import Testing
 

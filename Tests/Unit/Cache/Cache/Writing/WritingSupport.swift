@@ -3,6 +3,7 @@
 import Holdfast
 import HoldfastCache
 import HoldfastCore
+import HoldfastTestSupport
 import HoldfastTesting
 import Synchronization
 

@@ -2,6 +2,7 @@
 
 import Holdfast
 import HoldfastCore
+import HoldfastTestSupport
 import HoldfastTesting
 import Synchronization
 

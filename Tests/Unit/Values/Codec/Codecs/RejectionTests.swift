@@ -2,6 +2,7 @@
 
 import HoldfastCache
 import HoldfastCodec
+import HoldfastTestSupport
 import HoldfastTesting
 import Synchronization
 import Testing

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCore
+package import HoldfastCore
 
 /// Finds violations of the lock guarantees in a history.
 ///
@@ -16,10 +16,9 @@ public import HoldfastCore
 ///   reply `released` comes before the next conflicting grant.
 /// - LIVE: Every request is completed, and after the last fault within a time limit.
 /// - CLEAN: At the end, the store has no holders and waiters left.
-@_documentation(visibility: internal)
-public struct HistoryChecker: Sendable {
+package struct HistoryChecker: Sendable {
     /// A guarantee.
-    public enum Rule: String, Sendable, Hashable, CaseIterable {
+    package enum Rule: String, Sendable, Hashable, CaseIterable {
         /// Conflicting locks are not held at the same time.
         case exclusion = "EXCL"
         /// Fencing tokens increase.
@@ -33,20 +32,20 @@ public struct HistoryChecker: Sendable {
     }
 
     /// A violation of a guarantee, with the two events that show it.
-    public struct Violation: Sendable, Hashable, CustomStringConvertible {
+    package struct Violation: Sendable, Hashable, CustomStringConvertible {
         /// The guarantee.
-        public let rule: Rule
+        package let rule: Rule
         /// A description of the violation.
-        public let message: String
+        package let message: String
         /// The earlier event.
-        public let first: HistoryEvent?
+        package let first: HistoryEvent?
         /// The event that contradicts the earlier one, or that happened too late.
-        public let second: HistoryEvent?
+        package let second: HistoryEvent?
         /// How long there were two holders, if that is the violation.
         var overlap: Duration?
 
         /// The guarantee, the description and both events, on separate lines.
-        public var description: String {
+        package var description: String {
             [
                 "\(self.rule.rawValue): \(self.message)",
                 self.first?.description,
@@ -56,11 +55,11 @@ public struct HistoryChecker: Sendable {
     }
 
     /// How much later than its deadline a loss can be reported, to allow for task switches of the test.
-    public var announcementSlack: Duration
+    package var announcementSlack: Duration
     /// The time limit for requests after the last fault; `nil` to check only that they are completed.
-    public var liveBound: Duration?
+    package var liveBound: Duration?
     /// Whether a lock can have two holders because the test makes the store lose its data.
-    public var losesData: Bool
+    package var losesData: Bool
     /// Whether a reader can get the same token as a reader or an updater that asks at the same time.
     ///
     /// On a majority, each grant takes the highest token of the servers that answer it, and these can be equal.
@@ -72,7 +71,7 @@ public struct HistoryChecker: Sendable {
     ///   - announcementSlack: How much later than its deadline a loss can be reported.
     ///   - liveBound: The time limit for requests after the last fault.
     ///   - losesData: Whether the store can lose its data, which ends exclusion. Tokens still have to increase.
-    public init(announcementSlack: Duration = .zero, liveBound: Duration? = nil, losesData: Bool = false) {
+    package init(announcementSlack: Duration = .zero, liveBound: Duration? = nil, losesData: Bool = false) {
         self.announcementSlack = announcementSlack
         self.liveBound = liveBound
         self.losesData = losesData
@@ -84,7 +83,7 @@ public struct HistoryChecker: Sendable {
     ///   - events: The history, the oldest event first.
     ///   - leftovers: The resources that are not free in the store at the end.
     /// - Returns: The violations; empty when there are none.
-    public func check(_ events: [HistoryEvent], leftovers: [ResourceStatus] = []) -> [Violation] {
+    package func check(_ events: [HistoryEvent], leftovers: [ResourceStatus] = []) -> [Violation] {
         let attempts = Self.attempts(in: events)
         let granted = attempts.filter { $0.granted != nil }
         let resources = Dictionary(grouping: granted) { $0.resource }

@@ -6,10 +6,9 @@ import HoldfastSystem
 /// Certificates for tests: an authority with a server and a client certificate, and a second authority without any.
 ///
 /// The `openssl` program creates them in a private directory, which is removed with the object.
-@_documentation(visibility: internal)
-public final class TestCertificates: Sendable {
+package final class TestCertificates: Sendable {
     /// The directory of the certificates.
-    public let directory: String
+    package let directory: String
 
     /// Creates the certificates.
     ///
@@ -17,7 +16,7 @@ public final class TestCertificates: Sendable {
     ///
     /// - Parameter names: The alternative names in the server's certificate.
     /// - Throws: ``LockError`` when `openssl` is missing or fails.
-    public init(names: String = "DNS:localhost,IP:127.0.0.1") async throws {
+    package init(names: String = "DNS:localhost,IP:127.0.0.1") async throws {
         self.directory = try TemporaryDirectory.make(prefix: "holdfast-tls-")
         for authority in ["ca", "other-ca"] {
             try await self.openssl(
@@ -70,7 +69,7 @@ public final class TestCertificates: Sendable {
     deinit { TemporaryDirectory.remove(self.directory) }
 
     /// Returns the path of a file: `ca`, `other-ca`, `server` or `client`, with the extension `.crt` or `.key`.
-    public func path(_ name: String) -> String { "\(self.directory)/\(name)" }
+    package func path(_ name: String) -> String { "\(self.directory)/\(name)" }
 
     /// Returns the arguments with which a Redis server accepts TLS connections on a port.
     ///
@@ -78,7 +77,7 @@ public final class TestCertificates: Sendable {
     ///   - port: The port.
     ///   - asksClients: Whether clients must present a certificate.
     /// - Returns: Arguments for ``RedisServer``.
-    public func redisArguments(port: UInt16, asksClients: Bool = false) -> [String] {
+    package func redisArguments(port: UInt16, asksClients: Bool = false) -> [String] {
         [
             "--tls-port", "\(port)", "--tls-cert-file", self.path("server.crt"), "--tls-key-file",
             self.path("server.key"), "--tls-ca-cert-file", self.path("ca.crt"), "--tls-auth-clients",

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCore
+package import HoldfastCore
+package import HoldfastTesting
 internal import Synchronization
 
 /// A client of a ``SimulatedServer`` with its own simulated network.
-@_documentation(visibility: internal)
-public final class SimulatedStore: LockStore {
+package final class SimulatedStore: LockStore {
     private struct State {
         var generator: SeededGenerator
         var plan: FaultPlan
@@ -26,19 +26,19 @@ public final class SimulatedStore: LockStore {
     }
 
     /// The features of the server.
-    public var capabilities: StoreCapabilities { self.server.capabilities }
+    package var capabilities: StoreCapabilities { self.server.capabilities }
 
     /// The number of calls that were made.
-    public var calls: Int { self.state.withLock { $0.calls } }
+    package var calls: Int { self.state.withLock { $0.calls } }
 
     /// The current faults of the network.
-    public var plan: FaultPlan {
+    package var plan: FaultPlan {
         get { self.state.withLock { $0.plan } }
         set { self.state.withLock { $0.plan = newValue } }
     }
 
     /// Disconnects the client, or reconnects it and notifies it that it may have missed signals.
-    public func setCutOff(_ isCutOff: Bool) {
+    package func setCutOff(_ isCutOff: Bool) {
         self.state.withLock { $0.isCutOff = isCutOff }
         if !isCutOff { self.deliver(.interrupted) }
     }
@@ -46,7 +46,7 @@ public final class SimulatedStore: LockStore {
     // MARK: - LockStore
 
     /// See `LockStore`.
-    public func acquire(_ request: LockRequest) async throws -> AcquireReply {
+    package func acquire(_ request: LockRequest) async throws -> AcquireReply {
         try self.capabilities.check(request)
         return try await self.call { table, now, signals throws(LockError) in
             try table.acquire(request, at: now, signals: &signals)
@@ -54,37 +54,37 @@ public final class SimulatedStore: LockStore {
     }
 
     /// See `LockStore`.
-    public func renew(_ renewals: [Renewal]) async throws -> [RenewReply] {
+    package func renew(_ renewals: [Renewal]) async throws -> [RenewReply] {
         try await self.call { table, now, signals in
             renewals.map { table.renew($0, at: now, signals: &signals) }
         }
     }
 
     /// See `LockStore`.
-    public func release(_ grant: GrantKey) async throws -> ReleaseReply {
+    package func release(_ grant: GrantKey) async throws -> ReleaseReply {
         try await self.call { table, now, signals in table.release(grant, at: now, signals: &signals) }
     }
 
     /// See `LockStore`.
-    public func withdraw(_ request: GrantKey) async throws -> WithdrawReply {
+    package func withdraw(_ request: GrantKey) async throws -> WithdrawReply {
         try await self.call { table, now, signals in table.withdraw(request, at: now, signals: &signals) }
     }
 
     /// See `LockStore`.
-    public func convert(_ conversion: Conversion) async throws -> ConvertReply {
+    package func convert(_ conversion: Conversion) async throws -> ConvertReply {
         try await self.call { table, now, signals in table.convert(conversion, at: now, signals: &signals) }
     }
 
     /// See `LockStore`.
-    public func waits(of owner: OwnerID, for resource: Resource) async throws -> [ResourceStatus] {
+    package func waits(of owner: OwnerID, for resource: Resource) async throws -> [ResourceStatus] {
         try await self.call { table, now, _ in table.waits(of: owner, at: now) }
     }
 
     /// Does nothing, because the store knows all waits.
-    public func recordWait(of owner: OwnerID, for resource: Resource) async {}
+    package func recordWait(of owner: OwnerID, for resource: Resource) async {}
 
     /// See `LockStore`.
-    public func revoke(_ resource: Resource) async throws -> RevokeReply {
+    package func revoke(_ resource: Resource) async throws -> RevokeReply {
         try await self.call { table, now, signals in
             let asked = table.revoke(resource, at: now, signals: &signals)
             return RevokeReply(asked: asked, reached: asked.count)
@@ -92,22 +92,22 @@ public final class SimulatedStore: LockStore {
     }
 
     /// See `LockStore`.
-    public func forceRelease(_ resource: Resource) async throws -> [Holder] {
+    package func forceRelease(_ resource: Resource) async throws -> [Holder] {
         try await self.call { table, now, signals in table.forceRelease(resource, at: now, signals: &signals) }
     }
 
     /// See `LockStore`.
-    public func status(of resource: Resource) async throws -> ResourceStatus {
+    package func status(of resource: Resource) async throws -> ResourceStatus {
         try await self.call { table, now, _ in table.status(of: resource, at: now) }
     }
 
     /// See `LockStore`.
-    public func survey(_ pattern: ResourcePattern, after cursor: SurveyPage.Cursor?) async throws -> SurveyPage {
+    package func survey(_ pattern: ResourcePattern, after cursor: SurveyPage.Cursor?) async throws -> SurveyPage {
         try await self.call { table, now, _ in table.survey(pattern, after: cursor, at: now) }
     }
 
     /// See `LockStore`.
-    public func subscribe(_ handler: @escaping @Sendable (StoreSignal) -> Void) -> SignalSubscription {
+    package func subscribe(_ handler: @escaping @Sendable (StoreSignal) -> Void) -> SignalSubscription {
         let id = self.state.withLock { state in
             state.lastHandler += 1
             state.handlers[state.lastHandler] = handler
@@ -119,7 +119,7 @@ public final class SimulatedStore: LockStore {
     /// Waits until the task is cancelled.
     ///
     /// The store has no background work.
-    public func run() async throws { for await _ in AsyncStream<Never>.makeStream().stream {} }
+    package func run() async throws { for await _ in AsyncStream<Never>.makeStream().stream {} }
 
     // MARK: - Network
 

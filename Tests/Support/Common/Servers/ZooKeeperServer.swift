@@ -9,7 +9,7 @@ import HoldfastSystem
 /// session timeouts. The server is stopped when the object is destroyed. If the test process ends earlier, a watcher
 /// process kills the server. Functions that talk to the server block their thread for up to ``patience``; use them only
 /// in tests.
-public final class ZooKeeperServer: Sendable {
+package final class ZooKeeperServer: Sendable {
     /// The configuration of a server in an ensemble.
     struct Member: Sendable {
         let id: Int
@@ -28,26 +28,26 @@ public final class ZooKeeperServer: Sendable {
     }
 
     /// The longest time to wait for a reply of the server.
-    public static let patience: Duration = .seconds(5)
+    package static let patience: Duration = .seconds(5)
     /// The longest time for the server to start.
     ///
     /// It is a Java program, which can be slow on a busy machine.
-    public static let startLimit: Duration = .seconds(30)
+    package static let startLimit: Duration = .seconds(30)
     /// The server's tick time.
     ///
     /// Sessions last from 2 to 300 ticks.
-    public static let tick: Duration = .milliseconds(200)
+    package static let tick: Duration = .milliseconds(200)
 
     private let server: TestServer
     /// Keeps the ports of a member reserved.
     private let member: Member?
     /// The private directory of the server.
-    public let directory: String
+    package let directory: String
 
     /// Starts a server and waits until it answers.
     ///
     /// - Throws: ``LockError`` when a program is missing or the server does not start.
-    public convenience init() async throws {
+    package convenience init() async throws {
         try self.init(member: nil)
         try await self.start()
     }
@@ -106,23 +106,23 @@ public final class ZooKeeperServer: Sendable {
     }
 
     /// The port of the server.
-    public var port: UInt16 { self.server.port }
+    package var port: UInt16 { self.server.port }
 
     /// The address in the format of ZooKeeper client libraries.
-    public var hosts: String { "127.0.0.1:\(self.port)" }
+    package var hosts: String { "127.0.0.1:\(self.port)" }
 
     /// The URL of the server.
-    public var url: String { "zookeeper://\(self.hosts)" }
+    package var url: String { "zookeeper://\(self.hosts)" }
 
     /// The process id, or `nil` while the server is stopped.
-    public var pid: Int32? { self.server.pid }
+    package var pid: Int32? { self.server.pid }
 
     /// Starts the server and waits until it answers.
     ///
     /// After ``kill()`` it still has its data.
     ///
     /// - Throws: ``LockError`` when a program is missing or the server does not start.
-    public func start() async throws {
+    package func start() async throws {
         try self.launch()
         try await self.awaitAnswers()
     }
@@ -130,7 +130,7 @@ public final class ZooKeeperServer: Sendable {
     /// Starts the server again after ``kill()`` without waiting for an answer, because it may have no majority.
     ///
     /// - Throws: ``LockError`` when a program is missing.
-    public func launchAgain() throws { try self.launch() }
+    package func launchAgain() throws { try self.launch() }
 
     func launch() throws { try self.server.launch() }
 
@@ -141,22 +141,22 @@ public final class ZooKeeperServer: Sendable {
     /// Kills the server with SIGKILL and waits for its end.
     ///
     /// Does nothing when the server is stopped.
-    public func kill() { self.server.kill() }
+    package func kill() { self.server.kill() }
 
     /// Pauses the server with SIGSTOP and waits until it has stopped.
     ///
     /// Its connections stay open, but it does not answer.
-    public func pause() { self.server.pause() }
+    package func pause() { self.server.pause() }
 
     /// Resumes a paused server.
-    public func resume() { self.server.resume() }
+    package func resume() { self.server.resume() }
 
     /// Sends a four-letter command, such as `srvr` or `dump`.
     ///
     /// - Parameter word: The command.
     /// - Returns: The reply.
     /// - Throws: ``LockError`` when the server does not answer.
-    public func command(_ word: String) throws -> String { try Self.command(word, port: self.port) }
+    package func command(_ word: String) throws -> String { try Self.command(word, port: self.port) }
 
     /// Runs commands of ZooKeeper's own client, such as `setquota -N 1 /locks`.
     package func execute(_ commands: String...) async throws {
@@ -175,7 +175,7 @@ public final class ZooKeeperServer: Sendable {
     }
 
     /// The role of the server: `standalone`, `leader` or `follower`; `nil` when it does not answer.
-    public var mode: String? {
+    package var mode: String? {
         guard let text = try? self.command("srvr"), let label = text.firstRange(of: "Mode: ") else { return nil }
         return String(text[label.upperBound...].prefix { $0 != "\n" })
     }
@@ -187,7 +187,7 @@ public final class ZooKeeperServer: Sendable {
     /// - Parameter path: The path of the node, or the start of it; the first matching node is used.
     /// - Returns: The id of the session, or `nil` when there is no such node.
     /// - Throws: ``LockError`` when the server does not answer.
-    public func session(ofNode path: String) throws -> Int64? {
+    package func session(ofNode path: String) throws -> Int64? {
         var session: Int64?
         for line in try self.command("dump").split(separator: "\n") {
             if line.hasPrefix("0x"), line.hasSuffix(":") {
@@ -206,7 +206,7 @@ public final class ZooKeeperServer: Sendable {
     ///
     /// - Parameter session: The id of the session.
     /// - Throws: ``LockError`` when the server does not answer, or the owner of the session reconnects each time.
-    public func expire(_ session: Int64) throws {
+    package func expire(_ session: Int64) throws {
         // ConnectRequest: protocol version, last transaction id, timeout, session id, password, read-only flag.
         var connect: [UInt8] = []
         connect.append(bigEndian: Int32(0))

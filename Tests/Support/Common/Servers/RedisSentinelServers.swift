@@ -5,22 +5,21 @@ import HoldfastCore
 /// A Redis master with two replicas and three Sentinels for tests, as real processes on the loopback interface.
 ///
 /// The Sentinels regard a master as failed after half a second, and two of them must agree on that.
-@_documentation(visibility: internal)
-public final class RedisSentinelServers: Sendable {
+package final class RedisSentinelServers: Sendable {
     /// The name of the master in the Sentinels.
-    public static let name = "main"
+    package static let name = "main"
 
     /// The servers.
     ///
     /// The first one is the initial master.
-    public let servers: [RedisServer]
+    package let servers: [RedisServer]
     private let sentinels: [TestServer]
 
     /// Starts all processes and waits until they know each other, which takes about three seconds.
     ///
     /// - Parameter arguments: Additional arguments for the servers.
     /// - Throws: ``LockError`` when a program is missing or a process does not start.
-    public init(arguments: [String] = []) async throws {
+    package init(arguments: [String] = []) async throws {
         let common = ["--repl-diskless-sync-delay", "0"] + arguments
         let master = try await RedisServer(arguments: common)
         let follow = ["--replicaof", "127.0.0.1", "\(master.port)"]
@@ -63,7 +62,7 @@ public final class RedisSentinelServers: Sendable {
     }
 
     /// The URL `redis+sentinel://…/main`.
-    public var url: String {
+    package var url: String {
         "redis+sentinel://\(self.sentinels.map { "127.0.0.1:\($0.port)" }.joined(separator: ","))/\(Self.name)"
     }
 
@@ -72,7 +71,7 @@ public final class RedisSentinelServers: Sendable {
     /// During a failover this is the old master, until the Sentinels have announced the new one.
     ///
     /// - Throws: ``LockError`` when a Sentinel does not answer.
-    public func master() throws -> RedisServer? {
+    package func master() throws -> RedisServer? {
         let facts = try self.sentinels.map { try Self.ask(at: $0.port, "SENTINEL", "MASTER", Self.name) }
         return self.servers.first { server in
             facts.count { $0.contains("\nport\n\(server.port)\n") } > facts.count / 2
@@ -93,7 +92,7 @@ public final class RedisSentinelServers: Sendable {
     }
 
     /// Kills one of the Sentinels.
-    public func killSentinel(_ number: Int) { self.sentinels[number].kill() }
+    package func killSentinel(_ number: Int) { self.sentinels[number].kill() }
 
     private static func ask(at port: UInt16, _ command: String...) throws -> String {
         try RedisServer.execute(command, port: port)

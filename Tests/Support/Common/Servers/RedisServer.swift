@@ -10,9 +10,9 @@ import Synchronization
 /// when the object is destroyed. If the test process ends earlier, a watcher process kills the server. The environment
 /// variable `HOLDFAST_REDIS_SERVER` selects another program, for example another version. Functions that talk to the
 /// server block their thread for up to ``patience``; use them only in tests.
-public final class RedisServer: Sendable {
+package final class RedisServer: Sendable {
     /// The longest time to wait for a reply of the server.
-    public static let patience: Duration = .seconds(5)
+    package static let patience: Duration = .seconds(5)
     /// The arguments that enable the `DEBUG` command, once the version of the program is known.
     private static let debugArguments = Mutex<[String]?>(nil)
 
@@ -20,7 +20,7 @@ public final class RedisServer: Sendable {
     private let hasOwnClock: Bool
 
     /// The private directory of the server.
-    public let directory: String
+    package let directory: String
 
     /// Starts a server and waits until it answers.
     ///
@@ -28,7 +28,7 @@ public final class RedisServer: Sendable {
     ///   - arguments: Additional arguments for `redis-server`, such as `["--maxmemory", "4mb"]`.
     ///   - hasOwnClock: Whether ``setClock(ahead:)`` can set the server's wall clock. Requires libfaketime.
     /// - Throws: ``LockError`` when a program is missing or the server does not start.
-    public init(arguments: [String] = [], hasOwnClock: Bool = false) async throws {
+    package init(arguments: [String] = [], hasOwnClock: Bool = false) async throws {
         let program = try Self.program()
         let debugging = try await Self.debugging(for: program)
         // Any reply is sufficient: a server with a password replies NOAUTH, and one that loads its data replies LOADING.
@@ -53,21 +53,21 @@ public final class RedisServer: Sendable {
     /// It is not the port of a test server, even of one that is down, but another program can take it at any time.
     ///
     /// - Throws: ``LockError`` when there is none.
-    public static func freePort() throws -> UInt16 { try ReservedPort().number }
+    package static func freePort() throws -> UInt16 { try ReservedPort().number }
 
     /// The port of the server.
-    public var port: UInt16 { self.server.port }
+    package var port: UInt16 { self.server.port }
 
     /// The URL of the server's database 0.
-    public var url: String { "redis://127.0.0.1:\(self.port)" }
+    package var url: String { "redis://127.0.0.1:\(self.port)" }
 
     /// The process id, or `nil` while the server is stopped.
-    public var pid: Int32? { self.server.pid }
+    package var pid: Int32? { self.server.pid }
 
     /// Starts the server again after ``kill()`` on the same port, without data, and waits until it answers.
     ///
     /// - Throws: ``LockError`` when the program is missing or the server does not start.
-    public func start() async throws {
+    package func start() async throws {
         if self.hasOwnClock { try self.setClock(ahead: .zero) }
         try await self.server.start(as: "redis-server")
     }
@@ -99,7 +99,7 @@ public final class RedisServer: Sendable {
     /// Kills the server with SIGKILL and waits for its end.
     ///
     /// Does nothing when the server is stopped.
-    public func kill() {
+    package func kill() {
         guard let pid = self.pid else { return }
         self.server.kill()
         // Remove the shared memory that libfaketime leaves after a killed process.
@@ -115,7 +115,7 @@ public final class RedisServer: Sendable {
     /// - Parameter offset: The difference to the machine's clock in whole milliseconds; negative if the server is
     ///   behind.
     /// - Throws: ``LockError`` when the server has no clock of its own.
-    public func setClock(ahead offset: Duration) throws {
+    package func setClock(ahead offset: Duration) throws {
         guard self.hasOwnClock else {
             throw LockError(.invalidArgument, "the server has no clock of its own")
         }
@@ -143,7 +143,7 @@ public final class RedisServer: Sendable {
     /// Kills the server and starts it again without data.
     ///
     /// - Throws: ``LockError`` when the server does not start.
-    public func restart() async throws {
+    package func restart() async throws {
         self.kill()
         try await self.start()
     }
@@ -151,10 +151,10 @@ public final class RedisServer: Sendable {
     /// Pauses the server with SIGSTOP and waits until it has stopped.
     ///
     /// Its connections stay open, but it does not answer.
-    public func pause() { self.server.pause() }
+    package func pause() { self.server.pause() }
 
     /// Resumes a paused server.
-    public func resume() { self.server.resume() }
+    package func resume() { self.server.resume() }
 
     /// Sends a command on a separate connection, like another client, and returns the reply as text.
     ///
@@ -163,7 +163,7 @@ public final class RedisServer: Sendable {
     ///   server's error message.
     /// - Throws: ``LockError`` when the server does not answer.
     @discardableResult
-    public func execute(_ command: String...) throws -> String { try self.execute(command) }
+    package func execute(_ command: String...) throws -> String { try self.execute(command) }
 
     /// Sends a command on a separate connection, like another client, and returns the reply as text.
     ///
@@ -172,7 +172,7 @@ public final class RedisServer: Sendable {
     ///   server's error message.
     /// - Throws: ``LockError`` when the server does not answer.
     @discardableResult
-    public func execute(_ command: [String]) throws -> String { try Self.execute(command, port: self.port) }
+    package func execute(_ command: [String]) throws -> String { try Self.execute(command, port: self.port) }
 
     package static func execute(_ command: [String], port: UInt16) throws -> String {
         var socket = try LoopbackSocket(port: port, patience: Self.patience)

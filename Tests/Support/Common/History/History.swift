@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCore
+package import HoldfastCore
 internal import Synchronization
 
 /// An event that a client of a lock service observed or caused.
-@_documentation(visibility: internal)
-public struct HistoryEvent: Sendable, Hashable {
+package struct HistoryEvent: Sendable, Hashable {
     /// The type of an event.
-    public enum Kind: Sendable, Hashable, Codable {
+    package enum Kind: Sendable, Hashable, Codable {
         /// The client requested a lock.
         case requested(LockMode)
         /// The lock was granted.
@@ -39,29 +38,28 @@ public struct HistoryEvent: Sendable, Hashable {
     }
 
     /// The position in the history.
-    public let index: Int
+    package let index: Int
     /// The time of the event.
-    public let time: ContinuousClock.Instant
+    package let time: ContinuousClock.Instant
     /// The name of the client, which represents a process.
-    public let client: String
+    package let client: String
     /// The number of the attempt to acquire and hold a lock; 0 for events that concern the whole client.
-    public let attempt: Int
+    package let attempt: Int
     /// The resource, or `nil` for events that concern the whole client.
-    public let resource: Resource?
+    package let resource: Resource?
     /// The type of the event.
-    public let kind: Kind
+    package let kind: Kind
 }
 
 extension HistoryEvent: CustomStringConvertible {
     /// The event in one line.
-    public var description: String {
+    package var description: String {
         "#\(self.index) \(self.client) attempt \(self.attempt) \(self.resource?.name ?? "-"): \(self.kind)"
     }
 }
 
 /// Records the events of all clients of a test in one order and with one clock.
-@_documentation(visibility: internal)
-public final class History: Sendable {
+package final class History: Sendable {
     private struct State {
         var events: [HistoryEvent] = []
         var attempts = 0
@@ -73,10 +71,10 @@ public final class History: Sendable {
     /// Creates an empty history.
     ///
     /// - Parameter clock: The clock of all events.
-    public init(clock: any LeaseClock) { self.clock = clock }
+    package init(clock: any LeaseClock) { self.clock = clock }
 
     /// The events recorded so far, the oldest first.
-    public var events: [HistoryEvent] { self.state.withLock { $0.events } }
+    package var events: [HistoryEvent] { self.state.withLock { $0.events } }
 
     /// Starts an attempt to acquire and hold a lock, and records the request.
     ///
@@ -87,7 +85,7 @@ public final class History: Sendable {
     ///   - resource: The resource.
     ///   - mode: The requested lock mode.
     /// - Returns: The attempt, which records the following events.
-    public func begin(_ client: String, _ resource: Resource, mode: LockMode = .exclusive) -> Attempt {
+    package func begin(_ client: String, _ resource: Resource, mode: LockMode = .exclusive) -> Attempt {
         let number = self.state.withLock { state in
             state.attempts += 1
             return state.attempts
@@ -102,7 +100,7 @@ public final class History: Sendable {
     /// - Parameters:
     ///   - client: The name of the client.
     ///   - kind: The type of the event.
-    public func record(_ client: String, _ kind: HistoryEvent.Kind) {
+    package func record(_ client: String, _ kind: HistoryEvent.Kind) {
         self.append(client: client, attempt: 0, resource: nil, kind)
     }
 
@@ -122,14 +120,14 @@ public final class History: Sendable {
     }
 
     /// An attempt to acquire and hold a lock.
-    public struct Attempt: Sendable {
+    package struct Attempt: Sendable {
         fileprivate let history: History
         fileprivate let client: String
         fileprivate let number: Int
         fileprivate let resource: Resource
 
         /// Records an event of the attempt.
-        public func record(_ kind: HistoryEvent.Kind) {
+        package func record(_ kind: HistoryEvent.Kind) {
             self.history.append(client: self.client, attempt: self.number, resource: self.resource, kind)
         }
     }

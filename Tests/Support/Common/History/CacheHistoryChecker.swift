@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
+package import HoldfastCache
 
 /// Finds violations of the promises of shared caches in a history.
 ///
@@ -18,10 +18,9 @@ public import HoldfastCache
 ///
 /// The history must end after the last fault, with enough time for the services to recover, and with the state of the
 /// source.
-@_documentation(visibility: internal)
-public struct CacheHistoryChecker: Sendable {
+package struct CacheHistoryChecker: Sendable {
     /// A promise.
-    public enum Rule: String, Sendable, Hashable, CaseIterable {
+    package enum Rule: String, Sendable, Hashable, CaseIterable {
         /// A value that was removed or replaced is not served.
         case fresh = "FRESH"
         /// An accepted change is not lost, and a refused change has no effect.
@@ -64,13 +63,13 @@ public struct CacheHistoryChecker: Sendable {
     }
 
     /// A violation of a promise.
-    public struct Violation: Sendable, Hashable, CustomStringConvertible {
+    package struct Violation: Sendable, Hashable, CustomStringConvertible {
         /// The promise.
-        public let rule: Rule
+        package let rule: Rule
         /// A description of the violation.
-        public let message: String
+        package let message: String
         /// The events that show it.
-        public let events: [CacheHistoryEvent]
+        package let events: [CacheHistoryEvent]
         package let cause: Cause
 
         init(_ cause: Cause, events: [CacheHistoryEvent]) {
@@ -79,12 +78,12 @@ public struct CacheHistoryChecker: Sendable {
         }
 
         /// The level of the read that has returned an older value; `nil` for the other promises.
-        public var consistency: CacheOptions.Consistency? {
+        package var consistency: CacheOptions.Consistency? {
             self.rule == .fresh ? self.events.last?.consistency ?? .memory : nil
         }
 
         /// The promise, the description and the events, on separate lines.
-        public var description: String {
+        package var description: String {
             (["\(self.rule.rawValue): \(self.message)"] + self.events.map(\.description)).joined(separator: "\n    ")
         }
     }
@@ -99,17 +98,17 @@ public struct CacheHistoryChecker: Sendable {
     }
 
     /// How long a change may take to reach the other processes.
-    public var delay: Duration
+    package var delay: Duration
     /// That of the services' configuration.
-    public var revalidationInterval: Duration
+    package var revalidationInterval: Duration
     /// The times whose changes the tier has lost in a failover to a replica that was behind.
     ///
     /// A change that may have reached the tier in such a time promises nothing, except to reads at the level `source`.
-    public var losses: [ClosedRange<Duration>] = []
+    package var losses: [ClosedRange<Duration>] = []
     /// The only times in which the tier has dropped entries while it worked; `nil` if it may do so at any time.
     ///
     /// Without evictions and faults, a read at the level `confirmed` must also see a change that is only queued.
-    public var evictions: [ClosedRange<Duration>]?
+    package var evictions: [ClosedRange<Duration>]?
     /// The promise for the commits of write-through, whatever becomes of their calls; `nil` if it is not checked.
     package var commits: CommitRule?
 
@@ -118,7 +117,7 @@ public struct CacheHistoryChecker: Sendable {
     /// - Parameters:
     ///   - delay: How long a change may take to reach the other processes.
     ///   - revalidationInterval: That of the services' configuration.
-    public init(delay: Duration = .seconds(2), revalidationInterval: Duration = .seconds(60)) {
+    package init(delay: Duration = .seconds(2), revalidationInterval: Duration = .seconds(60)) {
         self.delay = delay
         self.revalidationInterval = revalidationInterval
     }
@@ -127,7 +126,7 @@ public struct CacheHistoryChecker: Sendable {
     ///
     /// - Parameter events: The history, in any order.
     /// - Returns: The violations; empty when there are none.
-    public func check(_ events: [CacheHistoryEvent]) -> [Violation] {
+    package func check(_ events: [CacheHistoryEvent]) -> [Violation] {
         let history = IndexedHistory(events)
         return history.keys.sorted { $0.key < $1.key }.flatMap { _, key in
             self.reads(of: key, in: history) + Self.writes(of: key) + self.updates(of: key)

@@ -3,10 +3,9 @@
 import HoldfastCore
 
 /// An ensemble of three or more real ZooKeeper servers for fault tests; see ``ZooKeeperServer``.
-@_documentation(visibility: internal)
-public final class ZooKeeperEnsemble: Sendable {
+package final class ZooKeeperEnsemble: Sendable {
     /// The servers.
-    public let servers: [ZooKeeperServer]
+    package let servers: [ZooKeeperServer]
     private let ways: [Way]
 
     /// The connections from one server to another.
@@ -30,7 +29,7 @@ public final class ZooKeeperEnsemble: Sendable {
     ///
     /// - Parameter members: The number of servers.
     /// - Throws: ``LockError`` when a program is missing or the servers do not start.
-    public convenience init(members: Int = 3) async throws { try await self.init(members: members, .plain) }
+    package convenience init(members: Int = 3) async throws { try await self.init(members: members, .plain) }
 
     /// Starts the servers with the given network.
     ///
@@ -109,11 +108,11 @@ public final class ZooKeeperEnsemble: Sendable {
     }
 
     /// The addresses in the format of ZooKeeper client libraries.
-    public var hosts: String { self.servers.map(\.hosts).joined(separator: ",") }
+    package var hosts: String { self.servers.map(\.hosts).joined(separator: ",") }
 
     /// The URL of the ensemble.
-    public var url: String { "zookeeper://\(self.hosts)" }
+    package var url: String { "zookeeper://\(self.hosts)" }
 
     /// The current leader, if there is one.
-    public var leader: ZooKeeperServer? { self.servers.first { $0.mode == "leader" } }
+    package var leader: ZooKeeperServer? { self.servers.first { $0.mode == "leader" } }
 }

@@ -1,15 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
+package import HoldfastCache
 
 /// Something that happened to a shared cache or to its source, for ``CacheHistoryChecker``.
 ///
 /// Each change of a key has a version, which is part of the value. Versions grow in the order in which the source takes
 /// the changes. Several processes may change a key at the same time; their events then need a ``method``.
-@_documentation(visibility: internal)
-public struct CacheHistoryEvent: Sendable, Hashable, Codable {
+package struct CacheHistoryEvent: Sendable, Hashable, Codable {
     /// How a call that changes a key has ended.
-    public enum Outcome: String, Sendable, Codable {
+    package enum Outcome: String, Sendable, Codable {
         /// It has returned.
         case returned
         /// It has returned, and the source follows later.
@@ -21,7 +20,7 @@ public struct CacheHistoryEvent: Sendable, Hashable, Codable {
     }
 
     /// How a call changes the cache, if it does not simply put an end to all older values of the key.
-    public enum Method: Sendable, Hashable, Codable {
+    package enum Method: Sendable, Hashable, Codable {
         /// It stores its value even over a newer one, as `set` does. A change by a call that began before this one has
         /// ended may therefore be undone.
         case set
@@ -33,7 +32,7 @@ public struct CacheHistoryEvent: Sendable, Hashable, Codable {
     }
 
     /// A fault.
-    public enum Fault: String, Sendable, Codable {
+    package enum Fault: String, Sendable, Codable {
         /// The process does not reach the tier.
         case tierDown
         /// The process does not reach the bus.
@@ -45,7 +44,7 @@ public struct CacheHistoryEvent: Sendable, Hashable, Codable {
     }
 
     /// What happened.
-    public enum Kind: Sendable, Hashable, Codable {
+    package enum Kind: Sendable, Hashable, Codable {
         /// A read has returned a version; `nil` if the key has no value.
         case read(key: String, version: UInt64?)
         /// A change is about to begin.
@@ -67,22 +66,22 @@ public struct CacheHistoryEvent: Sendable, Hashable, Codable {
     }
 
     /// What happened.
-    public var kind: Kind
+    package var kind: Kind
     /// The number of the process, which it keeps after a restart; `nil` for a fault of all processes.
-    public var process: Int?
+    package var process: Int?
     /// When it began and ended, on a clock that all processes share.
-    public var time: ClosedRange<Duration>
+    package var time: ClosedRange<Duration>
     /// The level of a read; `nil` counts as `memory`.
-    public var consistency: CacheOptions.Consistency?
+    package var consistency: CacheOptions.Consistency?
     /// The method of a change, in both of its events; `nil` for one that ends all older values.
-    public var method: Method?
+    package var method: Method?
     /// Tags that the value of a read is known to carry.
-    public var tags: Set<String>?
+    package var tags: Set<String>?
     /// Whether the change that begins is a write-through, whose commit counts even if its call never returns.
     package var isWriteThrough: Bool?
 
     /// Creates an event.
-    public init(_ kind: Kind, process: Int?, time: ClosedRange<Duration>) {
+    package init(_ kind: Kind, process: Int?, time: ClosedRange<Duration>) {
         self.kind = kind
         self.process = process
         self.time = time
@@ -91,7 +90,7 @@ public struct CacheHistoryEvent: Sendable, Hashable, Codable {
 
 extension CacheHistoryEvent: CustomStringConvertible {
     /// The times in seconds, the process, and what happened.
-    public var description: String {
+    package var description: String {
         let times = [self.time.lowerBound, self.time.upperBound].map {
             "\(($0 / .microseconds(100)).rounded() / 10_000)"
         }

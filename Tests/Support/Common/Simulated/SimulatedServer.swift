@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCore
+package import HoldfastCore
+package import HoldfastTesting
 internal import Synchronization
 
 /// A lock server in virtual time: a `LockTable` that clients reach over simulated networks.
 ///
 /// Like the servers of the real stores, it has no background work: expired leases end when the next command arrives.
-@_documentation(visibility: internal)
-public final class SimulatedServer: Sendable {
+package final class SimulatedServer: Sendable {
     typealias Command = @Sendable (inout LockTable, Timestamp, inout [StoreSignal]) -> Void
 
     private struct State {
@@ -19,7 +19,7 @@ public final class SimulatedServer: Sendable {
 
     let clock: ManualClock
     /// The features of the server's stores.
-    public let capabilities: StoreCapabilities
+    package let capabilities: StoreCapabilities
     private let rate: Double
     private let state: Mutex<State>
 
@@ -29,7 +29,7 @@ public final class SimulatedServer: Sendable {
     ///   - clock: The clock of the simulation.
     ///   - rate: The speed of the server's own clock. The drift allowance of a lease covers a difference of 1 %.
     ///   - modes: The supported lock modes.
-    public init(clock: ManualClock, rate: Double = 1, modes: Set<LockMode.Kind> = Set(LockMode.Kind.allCases)) {
+    package init(clock: ManualClock, rate: Double = 1, modes: Set<LockMode.Kind> = Set(LockMode.Kind.allCases)) {
         self.clock = clock
         self.rate = rate
         self.capabilities =
@@ -50,7 +50,7 @@ public final class SimulatedServer: Sendable {
     ///   - plan: The initial faults of the network.
     ///   - deadline: The time after which a call without a reply throws an error.
     /// - Returns: A store for the lock services of one process.
-    public func connect(
+    package func connect(
         generator: SeededGenerator = SeededGenerator(seed: 0),
         plan: FaultPlan = .none,
         deadline: Duration = .seconds(1)
@@ -61,13 +61,13 @@ public final class SimulatedServer: Sendable {
     }
 
     /// The time of the server's own clock.
-    public var now: Timestamp { Timestamp.zero.advanced(by: self.clock.elapsed * self.rate) }
+    package var now: Timestamp { Timestamp.zero.advanced(by: self.clock.elapsed * self.rate) }
 
     /// The number of resources that are not free, including those whose expired leases have not ended yet.
-    public var count: Int { self.state.withLock { $0.table.count } }
+    package var count: Int { self.state.withLock { $0.table.count } }
 
     /// Ends expired leases and returns the resources that are not free.
-    public func residue() -> [ResourceStatus] {
+    package func residue() -> [ResourceStatus] {
         let now = self.now
         return self.state.withLock { state in
             var signals: [StoreSignal] = []
@@ -81,7 +81,7 @@ public final class SimulatedServer: Sendable {
     /// Pauses the server for a duration.
     ///
     /// Commands that arrive meanwhile are handled afterwards.
-    public func pause(for duration: Duration) {
+    package func pause(for duration: Duration) {
         self.state.withLock { $0.pausedUntil = self.clock.now.advanced(by: duration) }
     }
 
@@ -93,7 +93,7 @@ public final class SimulatedServer: Sendable {
     /// - Parameters:
     ///   - duration: How long the server is down.
     ///   - keepingData: Whether locks and queues are kept. If not, fencing tokens continue from the server's clock.
-    public func restart(after duration: Duration, keepingData: Bool) {
+    package func restart(after duration: Duration, keepingData: Bool) {
         let now = self.now
         let clients = self.state.withLock { state in
             state.downUntil = self.clock.now.advanced(by: duration)

@@ -6,15 +6,14 @@ import HoldfastCore
 ///
 /// A node is regarded as failed after ``nodeTimeout`` without a reply. After half of that time, the other nodes close
 /// their connections to it, and messages published meanwhile are lost.
-@_documentation(visibility: internal)
-public final class RedisClusterServers: Sendable {
+package final class RedisClusterServers: Sendable {
     /// The time without a reply after which a node is regarded as failed.
-    public let nodeTimeout: Duration
+    package let nodeTimeout: Duration
 
     /// The servers.
     ///
     /// The first three are the initial masters.
-    public let servers: [RedisServer]
+    package let servers: [RedisServer]
     /// The ports of the cluster bus; the default, 10,000 above the client port, can be out of range.
     private let busPorts: [ReservedPort]
 
@@ -22,7 +21,7 @@ public final class RedisClusterServers: Sendable {
     ///
     /// - Parameter nodeTimeout: The time without a reply after which a node is regarded as failed, in whole seconds.
     /// - Throws: ``LockError`` when a program is missing or the cluster does not start.
-    public convenience init(nodeTimeout: Duration = .seconds(1)) async throws {
+    package convenience init(nodeTimeout: Duration = .seconds(1)) async throws {
         try await self.init(nodeTimeout: nodeTimeout, arguments: [])
     }
 
@@ -47,7 +46,7 @@ public final class RedisClusterServers: Sendable {
     }
 
     /// The URL `redis+cluster://…` with two of the nodes.
-    public var url: String {
+    package var url: String {
         "redis+cluster://\(self.servers.prefix(2).map { "127.0.0.1:\($0.port)" }.joined(separator: ","))"
     }
 
@@ -56,7 +55,7 @@ public final class RedisClusterServers: Sendable {
     /// - Parameter key: The key.
     /// - Returns: The master, if the slot has one.
     /// - Throws: ``LockError`` when no node answers.
-    public func owner(of key: String) throws -> RedisServer? {
+    package func owner(of key: String) throws -> RedisServer? {
         let views = self.views()
         guard let (server, nodes) = views.max(by: { $0.epoch < $1.epoch }).map({ ($0.server, $0.nodes) }) else {
             throw LockError(.storeUnavailable, "no node of the cluster answers")
@@ -69,7 +68,7 @@ public final class RedisClusterServers: Sendable {
     ///
     /// - Parameter master: The master.
     /// - Returns: A replica, according to the most recent view of a live node.
-    public func replica(of master: RedisServer) -> RedisServer? {
+    package func replica(of master: RedisServer) -> RedisServer? {
         guard let nodes = self.views().max(by: { $0.epoch < $1.epoch })?.nodes else { return nil }
         let id = nodes.first { $0.server === master }?.id
         return nodes.first { $0.master == id }?.server
@@ -82,7 +81,7 @@ public final class RedisClusterServers: Sendable {
     ///   - target: The new master.
     ///   - half: Called when both masters have been informed and no key has been moved yet.
     /// - Throws: ``LockError`` when a node refuses a command.
-    public func move(slotOf key: String, to target: RedisServer, half: () async throws -> Void = {}) async throws {
+    package func move(slotOf key: String, to target: RedisServer, half: () async throws -> Void = {}) async throws {
         guard let source = try self.owner(of: key), source !== target else {
             throw LockError(.invalidArgument, "the slot is already at the target, or has no master")
         }
