@@ -31,8 +31,6 @@ package struct CacheBench: Sendable {
         let price: Int
     }
 
-    /// The measured implementation.
-    package let peer: CachePeer
     /// The workload.
     package let workload: CacheWorkload
     /// The number of threads.
@@ -51,14 +49,12 @@ package struct CacheBench: Sendable {
     /// Creates a measurement.
     package init(
         _ workload: CacheWorkload,
-        of peer: CachePeer = .holdfast,
         threads: Int,
         seconds: Double,
         trace: [UInt32],
         capacity: Int
     ) {
         self.workload = workload
-        self.peer = peer
         self.threads = threads
         self.seconds = seconds
         self.trace = trace
@@ -78,15 +74,10 @@ package struct CacheBench: Sendable {
                 return try await self.measureMisses(of: cache, version: version)
             }
         }
-        switch self.peer {
-        case .holdfast:
-            let cache = try CacheService().cache("bench", of: Int.self, keyedBy: Int.self) { [capacity] in
-                $0.capacity = .entries(capacity)
-            }
-            return try await self.measure(HoldfastMemory(cache: cache), version: version)
-        case .nodeLRU: return try await self.measure(NodeLRU<Int, Int>(capacity: self.capacity), version: version)
-        case .flatLRU: return try await self.measure(FlatLRU(capacity: self.capacity), version: version)
+        let cache = try CacheService().cache("bench", of: Int.self, keyedBy: Int.self) { [capacity] in
+            $0.capacity = .entries(capacity)
         }
+        return try await self.measure(cache, version: version)
     }
 
     /// Measures ``CacheWorkload/cold`` in a service that runs.
@@ -129,8 +120,8 @@ package struct CacheBench: Sendable {
         }
     }
 
-    private func measure(_ memory: some BenchedMemory, version: String) async throws -> JSONValue {
-        for key in self.trace.lazy.map({ Int($0) }) where memory.cached(key) == nil { memory.put(key, for: key) }
+    private func measure(_ memory: Cache<Int, Int>, version: String) async throws -> JSONValue {
+        for key in self.trace.lazy.map({ Int($0) }) where memory.cached(key) == nil { try memory.set(key, for: key) }
         return try await self.measure(version: version) { thread, end in
             await Self.onThread { self.work(thread, on: memory, until: end) }
         }
@@ -184,7 +175,7 @@ package struct CacheBench: Sendable {
             samples.isEmpty ? 0 : Double(samples[min(samples.count - 1, Int(Double(samples.count) * part))]) / 1000
         }
         var members: JSONObject = [
-            "peer": .string(self.peer.rawValue),
+            "peer": .string("holdfast"),
             "version": .string(version),
             "workload": .string("\(self.workload.rawValue) t\(self.threads)"),
             "ops_per_s": .decimal(Double(operations) / elapsed, places: 0),
@@ -201,7 +192,7 @@ package struct CacheBench: Sendable {
         return .object(members)
     }
 
-    private func work(_ thread: Int, on memory: some BenchedMemory, until end: ContinuousClock.Instant) -> Log {
+    private func work(_ thread: Int, on memory: Cache<Int, Int>, until end: ContinuousClock.Instant) -> Log {
         var log = Log()
         log.samples.reserveCapacity(Self.mostSamples)
         let counter = AllocationCount()
@@ -215,13 +206,13 @@ package struct CacheBench: Sendable {
                 if index == self.trace.count { index = 0 }
                 random = random &* 1_664_525 &+ 1_013_904_223
                 if self.workload == .r75w25, random >> 30 == 0 {
-                    memory.put(key, for: key)
+                    try? memory.set(key, for: key)
                 } else {
                     log.reads += 1
                     if memory.cached(key) != nil {
                         log.hits += 1
                     } else if self.workload == .through {
-                        memory.put(key, for: key)
+                        try? memory.set(key, for: key)
                     }
                 }
                 if call == 0 { log.addSample(since: began) }

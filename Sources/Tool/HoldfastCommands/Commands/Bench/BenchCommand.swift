@@ -21,7 +21,7 @@ package struct BenchCommand: AsyncParsableCommand {
               holdfast bench --workload cont16 --processes 4 --store redis://localhost
               holdfast bench --workload par64 --executor loop --store redis://localhost
               holdfast bench --held 100000 --seconds 30 --store redis://localhost
-              holdfast bench --workload read100 --threads 2 --peer mutex-lru
+              holdfast bench --workload read100 --threads 2
               holdfast bench --workload stampede --processes 4 --store redis://localhost
 
             Prints a line of JSON for each workload.
@@ -79,12 +79,6 @@ package struct BenchCommand: AsyncParsableCommand {
     var backgroundRelease = false
     @Option(name: .long, help: ArgumentHelp("Cache workloads: the number of threads or tasks.", valueName: "n"))
     var threads = 2
-    @Option(
-        name: .long,
-        help:
-            "read100, r75w25, through: the cache to measure. mutex-lru is a dictionary with one lock; mutex-lru-flat is an optimised one."
-    )
-    var peer = CachePeer.holdfast
     @Option(
         name: .long,
         help: ArgumentHelp(
@@ -165,9 +159,6 @@ package struct BenchCommand: AsyncParsableCommand {
                 message: "a cache workload takes --threads 1 to 1024, and neither --processes nor --held"
             )
         }
-        guard workload != .value100 && !workload.isOfMisses || self.peer == .holdfast else {
-            throw CommandFailure(ExitStatus.configuration, message: "\(workload) cannot be combined with --peer")
-        }
         guard !workload.isOfMisses || self.keys == nil else {
             throw CommandFailure(ExitStatus.configuration, message: "\(workload) cannot be combined with --keys")
         }
@@ -183,7 +174,6 @@ package struct BenchCommand: AsyncParsableCommand {
                 )
         let bench = CacheBench(
             workload,
-            of: self.peer,
             threads: self.threads,
             seconds: self.seconds,
             trace: trace,

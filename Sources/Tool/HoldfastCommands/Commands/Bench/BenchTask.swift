@@ -37,4 +37,3 @@ package enum BenchTask: Sendable, Hashable, ExpressibleByArgument {
 
 extension BenchWorkload: ExpressibleByArgument {}
 extension BenchCalls: ExpressibleByArgument {}
-extension CachePeer: ExpressibleByArgument {}
