@@ -31,7 +31,7 @@ UNCHECKED := $(foreach option,-sil-verify-none -disable-sil-ownership-verifier -
 # DEBUG_INFO=none compiles the tests sooner, and leaves backtraces without lines.
 DEBUG := $(if $(DEBUG_INFO),-debug-info-format $(DEBUG_INFO))
 # What tests are compiled with. TLS brings BoringSSL, a quarter of the whole build: `make faults ONLY=tls`.
-TRAITS := $(INDEX) $(UNCHECKED) $(DEBUG) --traits Logging,Metrics,Tracing,ServiceLifecycle,Postgres,ZooKeeper
+TRAITS := $(INDEX) $(UNCHECKED) $(DEBUG) --traits Tracing,ServiceLifecycle,Postgres,ZooKeeper
 
 TESTS := $(TRAITS) --scratch-path "$(BUILD)"
 
@@ -43,7 +43,7 @@ build-and-test = $(COMPILE) .ci/quietly $(SWIFT) build $(1) --product holdfastPa
 ALSO ?=
 # What `make traits` tests: all traits, most of them with packages that nothing else needs.
 EXTRAS := --scratch-path "$(TRAITS_BUILD)" $(INDEX) $(UNCHECKED) $(DEBUG) \
-	--traits Logging,Metrics,Tracing,ServiceLifecycle,Postgres,ZooKeeper,Configuration,Macros,Hummingbird,HTTPClient,LZ4,Snappy,Zstd,Encryption,Protobuf,YAML,TLS,ServerTLS
+	--traits Tracing,ServiceLifecycle,Postgres,ZooKeeper,Configuration,Macros,Hummingbird,HTTPClient,LZ4,Snappy,Zstd,Encryption,Protobuf,YAML,TLS,ServerTLS
 
 # What `make sanitize` and `make fuzz` compile with: whole modules without optimisation, which compiles fastest.
 INSTRUMENTED := -c release -Xswiftc -Onone -Xswiftc -enable-testing -Xswiftc -gline-tables-only
@@ -215,7 +215,7 @@ release: ## Check the version, the changelog and the build, and tag the last com
 		.ci/quietly $(SWIFT) build $(EXTRAS) --build-tests
 
 # Hummingbird, async-http-client, swift-nio-ssl and swift-configuration would raise the versions of the other packages.
-OLDEST := --package-path .build-oldest/holdfast --traits Logging,Metrics,Tracing,ServiceLifecycle,Postgres,ZooKeeper,Macros,Encryption,YAML
+OLDEST := --package-path .build-oldest/holdfast --traits Tracing,ServiceLifecycle,Postgres,ZooKeeper,Macros,Encryption,YAML
 
 oldest: export HOLDFAST_TESTS := unit,integration,trait
 oldest: export HOLDFAST_ONLY := engine,connection,rediscache,grdb,access,audit,values,macros,kit

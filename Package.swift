@@ -34,8 +34,6 @@ let package = Package(
         .library(name: "HoldfastPython", targets: ["HoldfastPython", "HoldfastCodec"]),
     ] + (isLinux ? tools : []),
     traits: [
-        .trait(name: "Logging", description: "LoggingObserver, CacheLoggingObserver: to swift-log."),
-        .trait(name: "Metrics", description: "MetricsObserver, CacheMetricsObserver: to swift-metrics."),
         .trait(name: "Tracing", description: "TracingObserver: lock events to swift-distributed-tracing."),
         .trait(name: "ServiceLifecycle", description: "LockService conforms to ServiceLifecycle.Service."),
         .trait(name: "Configuration", description: "HoldfastService(config:), with swift-configuration."),
@@ -45,11 +43,7 @@ let package = Package(
         .trait(name: "ServerTLS", description: "TLS of holdfast-serve.", enabledTraits: ["Hummingbird", "TLS"]),
         .trait(name: "Macros", description: "@Cached and @Locked of HoldfastMacros, with swift-syntax."),
         .trait(name: "Hummingbird", description: "Middleware and the server.", enabledTraits: ["ServiceLifecycle"]),
-        .trait(
-            name: "Vapor",
-            description: "HoldfastVapor, with Vapor 4 and Fluent.",
-            enabledTraits: ["Logging", "Metrics"]
-        ),
+        .trait(name: "Vapor", description: "HoldfastVapor, with Vapor 4 and Fluent."),
         .trait(name: "HTTPClient", description: "HoldfastHTTPClient, with async-http-client."),
         .trait(name: "LZ4", description: "The compression .lz4Frame of HoldfastCompression, with liblz4."),
         .trait(name: "Snappy", description: "The compressions .snappy and .snappyFramed, with libsnappy."),
@@ -102,24 +96,22 @@ let nio = use("NIOCore", "NIOPosix", from: "swift-nio")
 let tls = use("NIOSSL", from: "swift-nio-ssl", if: "TLS")
 let protobuf = use("SwiftProtobuf", from: "swift-protobuf", if: "Protobuf")
 let yams = use("Yams", from: "Yams", if: "YAML")
-let logging = use("Logging", from: "swift-log", if: "Logging")
-let metrics = use("Metrics", from: "swift-metrics", if: "Metrics")
+let logging = use("Logging", from: "swift-log")
+let metrics = use("Metrics", from: "swift-metrics")
 let lifecycle = use("ServiceLifecycle", from: "swift-service-lifecycle", if: "ServiceLifecycle")
 let telemetry = logging + metrics + lifecycle + use("Tracing", from: "swift-distributed-tracing", if: "Tracing")
-let serverMetrics = use("Metrics", from: "swift-metrics", if: "Metrics", "Hummingbird")
 let http =
     use("NIOCore", "NIOHTTP1", from: "swift-nio", if: "Hummingbird", "HTTPClient")
     + use("HTTPTypes", from: "swift-http-types", if: "Hummingbird", "HTTPClient", "Vapor")
     + use("RawStructuredFieldValues", from: "swift-http-structured-headers", if: "Hummingbird", "HTTPClient")
 let webTypes =
     use("HTTPTypes", from: "swift-http-types", if: "Hummingbird", "Vapor")
-    + use("NIOCore", from: "swift-nio", if: "Hummingbird", "Vapor")
-    + use("Logging", from: "swift-log", if: "Hummingbird", "Vapor")
+    + use("NIOCore", from: "swift-nio", if: "Hummingbird", "Vapor") + logging
 let httpClient = http + use("AsyncHTTPClient", from: "async-http-client", if: "Hummingbird", "HTTPClient")
 let hummingbird =
     use("Hummingbird", "HummingbirdCore", from: "hummingbird", if: "Hummingbird")
     + use("NIOHTTPTypes", from: "swift-nio-extras", if: "Hummingbird")
-    + use("Logging", from: "swift-log", if: "Hummingbird") + serverMetrics + lifecycle
+    + logging + metrics + lifecycle
 let vapor =
     use("Vapor", from: "vapor", if: "Vapor") + use("Fluent", from: "fluent", if: "Vapor")
     + use("SQLKit", from: "sql-kit", if: "Vapor") + use("PostgresNIO", from: "postgres-nio", if: "Vapor")
@@ -216,7 +208,7 @@ area("Integrations") {
     module("HoldfastGRDB", uses: cache + ["CHoldfastSQLite"] + grdb + lifecycle)
     module("HoldfastMacros", uses: cache + ["HoldfastMacrosPlugin"])
     Target.macro(name: "HoldfastMacrosPlugin", dependencies: syntax, swiftSettings: strict())
-    module("HoldfastPrometheus", uses: serverMetrics)
+    module("HoldfastPrometheus", uses: metrics)
     module("HoldfastAlerts")
 }
 area("Server") {
@@ -252,8 +244,8 @@ package.targets.append(module("HoldfastTesting", uses: cache))
 let allKinds = "unit,integration" + (isLinux ? ",trait,fault,optimised,fuzz" : "")
 let (kinds, subjects) = (words("HOLDFAST_TESTS", otherwise: allKinds), words("HOLDFAST_ONLY"))
 let recorders =
-    use("InMemoryLogging", from: "swift-log", if: "Logging")
-    + use("MetricsTestKit", from: "swift-metrics", if: "Metrics")
+    use("InMemoryLogging", from: "swift-log")
+    + use("MetricsTestKit", from: "swift-metrics")
     + use("InMemoryTracing", from: "swift-distributed-tracing", if: "Tracing")
 let redis: Uses = ["HoldfastRedis", "HoldfastRedisCache"] + nio + use("NIOEmbedded", from: "swift-nio")
 let commands: Uses = ["CommandTestSupport", "HoldfastPrometheus", "HoldfastTool"]

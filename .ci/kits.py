@@ -16,7 +16,7 @@ RECORD = ROOT / ".ci" / "kits.txt"
 # The name of each kit, its module, and the traits that a user turns on.
 KITS = {
     "HoldfastPostgresKit": ("HoldfastPostgresKit", set[str]()),
-    "HoldfastVapor": ("HoldfastVapor", {"Vapor", "Logging", "Metrics"}),
+    "HoldfastVapor": ("HoldfastVapor", {"Vapor"}),
     "HoldfastKit": ("HoldfastKit", set[str]()),
     "HoldfastKit+Postgres": ("HoldfastKit", {"Postgres"}),
 }

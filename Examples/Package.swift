@@ -20,7 +20,7 @@ let package = Package(
         .package(
             name: "holdfast",
             path: "..",
-            traits: ["Hummingbird", "Logging", "Metrics", "ServiceLifecycle", "ZooKeeper"]
+            traits: ["Hummingbird", "ServiceLifecycle", "ZooKeeper"]
         ),
         // `traits: []` leaves out its optional parts, which these examples do not use.
         .package(url: "https://github.com/hummingbird-project/hummingbird.git", from: "2.28.1", traits: []),

@@ -6,13 +6,9 @@ public import HoldfastCore
 public import HoldfastSetup
 import HoldfastSupport
 import HoldfastSystem
-
-#if Logging
 public import Logging
-#endif
-#if Metrics
 public import Metrics
-#endif
+
 #if Configuration
 public import Configuration
 #endif
@@ -49,8 +45,8 @@ extension HoldfastService {
     public convenience init(
         url: String,
         cachesURL: String? = nil,
-        logger: ServiceLogger? = nil,
-        metrics: ServiceMetrics? = nil,
+        logger: Logger? = nil,
+        metrics: (any MetricsFactory)? = nil,
         clock: any LeaseClock = ContinuousClock(),
         configuration: HoldfastConfiguration = HoldfastConfiguration()
     ) throws {
@@ -76,8 +72,8 @@ extension HoldfastService {
     /// - Throws: As ``init(url:cachesURL:logger:metrics:clock:configuration:)``; also when a variable is empty, or the first is missing and has no default.
     public static func fromEnvironment(
         default defaultURL: String? = nil,
-        logger: ServiceLogger? = nil,
-        metrics: ServiceMetrics? = nil,
+        logger: Logger? = nil,
+        metrics: (any MetricsFactory)? = nil,
         configuration: HoldfastConfiguration = HoldfastConfiguration()
     ) throws -> HoldfastService {
         let url = try Self.url(from: getenv("HOLDFAST_STORE").map { String(cString: $0) }, default: defaultURL)
@@ -160,8 +156,8 @@ extension HoldfastService {
 public func withHoldfast<Result>(
     url: String,
     cachesURL: String? = nil,
-    logger: ServiceLogger? = nil,
-    metrics: ServiceMetrics? = nil,
+    logger: Logger? = nil,
+    metrics: (any MetricsFactory)? = nil,
     clock: any LeaseClock = ContinuousClock(),
     configuration: HoldfastConfiguration = HoldfastConfiguration(),
     _ body: (HoldfastService) async throws -> Result

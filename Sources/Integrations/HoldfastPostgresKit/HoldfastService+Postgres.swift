@@ -6,13 +6,8 @@ import HoldfastPostgres
 import HoldfastPostgresCache
 public import HoldfastSetup
 import HoldfastSupport
-
-#if Logging
 public import Logging
-#endif
-#if Metrics
 public import Metrics
-#endif
 
 extension HoldfastService {
     /// Creates locks and caches in a PostgreSQL database; nothing is sent before the service runs.
@@ -25,8 +20,8 @@ extension HoldfastService {
     /// - Throws: `LockError` or `CacheError` with code `invalidArgument` when the URL or a setting is invalid.
     public convenience init(
         postgres url: String,
-        logger: ServiceLogger? = nil,
-        metrics: ServiceMetrics? = nil,
+        logger: Logger? = nil,
+        metrics: (any MetricsFactory)? = nil,
         configuration: HoldfastConfiguration = HoldfastConfiguration()
     ) throws {
         let url = URLText.trimmed(url)

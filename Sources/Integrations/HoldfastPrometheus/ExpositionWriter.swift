@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Metrics || Hummingbird
 /// Writes metrics as text.
 struct ExpositionWriter {
     let format: ExpositionFormat
@@ -67,4 +66,3 @@ struct ExpositionWriter {
         return result
     }
 }
-#endif

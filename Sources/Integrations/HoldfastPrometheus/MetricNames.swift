@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Metrics || Hummingbird
 /// The kind of a meter.
 enum MetricKind: Hashable {
     case counter
@@ -83,4 +82,3 @@ enum MetricNames {
         return result.isEmpty ? "_" : result
     }
 }
-#endif

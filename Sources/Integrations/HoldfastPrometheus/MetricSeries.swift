@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Metrics || Hummingbird
 import Metrics
 import Synchronization
 
@@ -107,4 +106,3 @@ final class HistogramSeries: MetricSeries, RecorderHandler, TimerHandler {
     func record(_ value: Double) { self.histogram.withLock { $0.record(value) } }
     func recordNanoseconds(_ duration: Int64) { self.record(Double(duration) / 1e9) }
 }
-#endif

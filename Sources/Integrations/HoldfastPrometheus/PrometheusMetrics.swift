@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Metrics || Hummingbird
 public import Metrics
 import Synchronization
 
@@ -166,4 +165,3 @@ public final class PrometheusMetrics: MetricsFactory {
         }
     }
 }
-#endif

@@ -48,8 +48,8 @@ package struct ServiceParts {
 extension HoldfastService {
     package convenience init(
         _ parts: ServiceParts,
-        logger: ServiceLogger?,
-        metrics: ServiceMetrics?,
+        logger: Logger?,
+        metrics: (any MetricsFactory)?,
         configuration: HoldfastConfiguration
     ) throws {
         var configuration = configuration

@@ -2,47 +2,18 @@
 
 import Holdfast
 import HoldfastCache
-
-#if Logging
-public import Logging
-
-/// The type of the argument `logger:`, which needs the package trait `Logging`.
-public typealias ServiceLogger = Logger
-#else
-/// Stands for the type of the argument `logger:` without the package trait `Logging`.
-@_documentation(visibility: internal)
-public enum LoggerNeedsTheTraitLogging: Sendable {}
-/// The type of the argument `logger:`, which needs the package trait `Logging`.
-public typealias ServiceLogger = LoggerNeedsTheTraitLogging
-#endif
-
-#if Metrics
-public import Metrics
-
-/// The type of the argument `metrics:`, which needs the package trait `Metrics`.
-public typealias ServiceMetrics = any MetricsFactory
-#else
-/// Stands for the type of the argument `metrics:` without the package trait `Metrics`.
-@_documentation(visibility: internal)
-public enum MetricsNeedTheTraitMetrics: Sendable {}
-/// The type of the argument `metrics:`, which needs the package trait `Metrics`.
-public typealias ServiceMetrics = MetricsNeedTheTraitMetrics
-#endif
+import Logging
+import Metrics
 
 extension HoldfastConfiguration {
     /// Adds the observers for a log and for metrics.
-    mutating func observe(logger: ServiceLogger?, metrics: ServiceMetrics?, store: String) {
-        #if Logging
+    mutating func observe(logger: Logger?, metrics: (any MetricsFactory)?, store: String) {
         if let logger { self.add(LoggingObserver(logger: logger), and: CacheLoggingObserver(logger: logger)) }
-        #endif
-        #if Metrics
         if let metrics {
             self.add(MetricsObserver(store: store, factory: metrics), and: CacheMetricsObserver(factory: metrics))
         }
-        #endif
     }
 
-    #if Metrics
     /// Whether an observer reports metrics, which a second one would count twice.
     package var hasMetrics: Bool { Self.reportsMetrics(self.lockObserver) || Self.reportsMetrics(self.cacheObserver) }
 
@@ -52,7 +23,6 @@ extension HoldfastConfiguration {
         return members?.contains(where: Self.reportsMetrics)
             ?? (observer is MetricsObserver || observer is CacheMetricsObserver)
     }
-    #endif
 
     private mutating func add(_ locks: any LockObserver, and caches: any CacheObserver) {
         self.lockObserver = self.lockObserver.map { ObserverGroup([$0, locks]) } ?? locks

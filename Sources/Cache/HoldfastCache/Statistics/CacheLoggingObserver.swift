@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Logging
 import Holdfast
 public import Logging
 
@@ -37,4 +36,3 @@ public struct CacheLoggingObserver: CacheObserver {
     /// - Parameter rejected: The entry.
     public func observe(_ rejected: RejectedValue) { self.log.observe(rejected) }
 }
-#endif

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Metrics
 import Holdfast
 import HoldfastCore
 public import Metrics
@@ -244,4 +243,3 @@ extension CircuitState {
         }
     }
 }
-#endif

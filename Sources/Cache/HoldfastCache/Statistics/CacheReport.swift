@@ -73,9 +73,7 @@ public struct CacheObserverGroup: CacheObserver {
 extension CacheObserver {
     /// The log to which the observer writes.
     var logSink: (any LogSink)? {
-        #if Logging
         if let logging = self as? CacheLoggingObserver { return logging.log.sink }
-        #endif
         return (self as? CacheObserverGroup)?.observers.lazy.compactMap { $0.logSink }.first
     }
 }

@@ -1,12 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+public import Metrics
 package import NIOCore
 import Synchronization
-
-#if Metrics
-public import Metrics
-#endif
 
 /// Counts the commands of Redis connections: replies, errors, time and bytes for each command.
 ///
@@ -35,18 +32,13 @@ public final class RedisCommandStatistics: Sendable {
     }
 
     private let counts = Mutex<[String: Command]>([:])
-    #if Metrics
     private let meters: RedisCommandMeters?
-    #endif
 
     /// Creates empty statistics.
     public init() {
-        #if Metrics
         self.meters = nil
-        #endif
     }
 
-    #if Metrics
     /// Creates statistics that are also recorded as metrics.
     ///
     /// | metric | type |
@@ -63,7 +55,6 @@ public final class RedisCommandStatistics: Sendable {
     public init(recordingAs store: String, with factory: any MetricsFactory = MetricsSystem.factory) {
         self.meters = RedisCommandMeters(store: store, factory: factory)
     }
-    #endif
 
     /// The counts so far, by the name of the command in small letters.
     public var commands: [String: Command] { self.counts.withLock { $0 } }
@@ -83,9 +74,7 @@ public final class RedisCommandStatistics: Sendable {
                 count.longestTime = max(count.longestTime, time)
                 counts[command.name] = count
             }
-            #if Metrics
             self.meters?.record(command, received: received, time: time)
-            #endif
         }
     }
 }
@@ -98,7 +87,6 @@ extension RedisCommandStatistics: Hashable {
     public func hash(into hasher: inout Hasher) { hasher.combine(ObjectIdentifier(self)) }
 }
 
-#if Metrics
 /// The metrics of Redis commands, created when a command is first used.
 private final class RedisCommandMeters: Sendable {
     private struct Meters {
@@ -137,4 +125,3 @@ private final class RedisCommandMeters: Sendable {
         meters.received.increment(by: received)
     }
 }
-#endif

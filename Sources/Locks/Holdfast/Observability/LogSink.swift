@@ -3,11 +3,8 @@
 import HoldfastCore
 import HoldfastSupport
 import HoldfastSystem
-import Synchronization
-
-#if Logging
 package import Logging
-#endif
+import Synchronization
 
 /// How important a line of the log is.
 package enum LogLevel: Sendable, Comparable {
@@ -72,7 +69,6 @@ package final class StandardErrorLog: LogSink {
     }
 }
 
-#if Logging
 /// Writes to a swift-log logger.
 package struct LoggerSink: LogSink {
     private let logger: Logger
@@ -96,4 +92,3 @@ package struct LoggerSink: LogSink {
         self.logger.log(level: level, "\(message)", metadata: fields.isEmpty ? nil : fields.mapValues { .string($0) })
     }
 }
-#endif

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Logging
 public import Logging
 
 /// Writes lock events to a swift-log logger.
@@ -28,4 +27,3 @@ public struct LoggingObserver: LockObserver, JobObserver {
     /// - Parameter event: The event.
     public func observe(job event: JobEvent) { self.log.observe(job: event) }
 }
-#endif

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Metrics
 import HoldfastCore
 public import Metrics
 
@@ -178,4 +177,3 @@ public struct MetricsObserver: LockObserver, StoreCallObserver, JobObserver {
         Counter(label: label, dimensions: dimensions, factory: self.factory).increment(by: number)
     }
 }
-#endif

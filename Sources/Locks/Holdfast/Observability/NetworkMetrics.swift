@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Metrics
 import HoldfastCore
 package import Metrics
 import Synchronization
@@ -64,4 +63,3 @@ package final class NetworkMetrics: Sendable {
         }
     }
 }
-#endif

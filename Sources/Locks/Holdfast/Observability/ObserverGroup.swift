@@ -37,9 +37,7 @@ public struct ObserverGroup: LockObserver, StoreCallObserver, JobObserver {
 extension LockObserver {
     /// The log that this observer writes to, if it does.
     var logSink: (any LogSink)? {
-        #if Logging
         if let observer = self as? LoggingObserver { return observer.log.sink }
-        #endif
         return (self as? ObserverGroup)?.observers.lazy.compactMap(\.logSink).first
     }
 

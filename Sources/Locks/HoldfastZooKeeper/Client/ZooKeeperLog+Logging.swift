@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Logging
 public import Logging
 
 extension ZooKeeperLog {
@@ -21,4 +20,3 @@ extension ZooKeeperLog {
         }
     }
 }
-#endif

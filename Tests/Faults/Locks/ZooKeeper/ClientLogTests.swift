@@ -3,20 +3,16 @@
 import HoldfastCore
 import HoldfastTestSupport
 import HoldfastTesting
+import InMemoryLogging
+import Logging
 import Testing
 import ZooKeeperTestSupport
 
 @testable import HoldfastZooKeeper
 
-#if Logging
-import InMemoryLogging
-import Logging
-#endif
-
 /// The lines of the client library, of which there is one stream for the process.
 @Suite("Log of the ZooKeeper client", .fault, .timeLimit(.minutes(5)), .serialized)
 struct ClientLogTests {
-    #if Logging
     @Test("forwarded log lines keep their level, name their component, and hide possible credentials")
     func levels() {
         let handler = InMemoryLogHandler()
@@ -31,7 +27,6 @@ struct ClientLogTests {
         #expect(entries.map(\.level) == [.error, .warning, .info])
         #expect(entries.allSatisfy { $0.metadata["component"] == "zookeeper" })
     }
-    #endif
 
     @Test("no log line contains a session id or a password")
     func secrets() async throws {

@@ -7,14 +7,11 @@ import HoldfastPostgres
 import HoldfastPostgresCache
 import HoldfastPostgresClient
 import HoldfastTestSupport
+import InMemoryLogging
+import Logging
 import PostgresTestSupport
 import Synchronization
 import Testing
-
-#if Logging
-import InMemoryLogging
-import Logging
-#endif
 
 @Suite("A fix reaches installed schemas", .timeLimit(.minutes(15)))
 struct RepairTests {
@@ -176,9 +173,9 @@ struct RepairTests {
         #expect(warnings.withLock { $0.map { $0.contains("lets other roles run code") } } == [true])
     }
 
-    #if Logging && Postgres
+    #if Postgres
     @Test func `the log of a service has the warnings`() async throws {
-        try await self.server.installVersion2(schema: self.schema)
+        try await self.execute(self.installation + "DROP FUNCTION lock_blockers_v3, cache_trim_v3")
         try await self.grant()
         let log = InMemoryLogHandler()
         try await withHoldfast(url: self.url(as: self.user), logger: Logger(label: "") { _ in log }) { _ in
@@ -226,7 +223,8 @@ struct RepairTests {
     @Test func `functions are repaired under a publication, which gets no new table`() async throws {
         try await self.server.installVersion2(schema: self.schema)
         try await self.execute("CREATE PUBLICATION \(self.schema) FOR TABLE lock_resources")
-        #expect(try await self.use(self.url()).contains { $0.contains("publication") })
+        let refusal = await #expect(throws: LockError.self) { try await self.use(self.url()) }
+        #expect(refusal?.message.contains("publication") == true)
         try await self.execute(self.installation + "DROP FUNCTION lock_blockers_v3")
         try await self.repair()
     }
@@ -241,6 +239,6 @@ struct RepairTests {
                 WHERE pronamespace = '\(self.schema)'::regnamespace GROUP BY is_cache ORDER BY is_cache
                 """
         )
-        #expect(revisions == ["5 f0bf73f1", "7 217fc207"])
+        #expect(revisions == ["5 fa14d911", "7 07eca53b"])
     }
 }

@@ -2,7 +2,6 @@
 
 // Before Swift 6.3, a test cannot pass values to a process of its own.
 #if compiler(>=6.3)
-#if Metrics
 import Holdfast
 import HoldfastCache
 import HoldfastCore
@@ -129,5 +128,4 @@ struct NetworkProfileTests {
         }
     }
 }
-#endif
 #endif

@@ -3,6 +3,9 @@
 import HoldfastKit
 import HoldfastTestSupport
 import HoldfastTesting
+import InMemoryLogging
+import Logging
+import MetricsTestKit
 import RedisTestSupport
 import Synchronization
 import Testing
@@ -11,11 +14,6 @@ import Testing
 import FoundationEssentials
 #else
 import Foundation
-#endif
-#if Logging && Metrics
-import InMemoryLogging
-import Logging
-import MetricsTestKit
 #endif
 
 /// What the jobs of a test have done, in order.
@@ -206,7 +204,6 @@ struct ServiceJobTests {
         #expect(self.steps.all == ["completed", "completed"])
     }
 
-    #if Logging && Metrics
     @Test("Errors of jobs and leaders are logged and counted, and end nothing")
     func failures() async throws {
         let (log, metrics) = (InMemoryLogHandler(), TestMetrics())
@@ -225,7 +222,6 @@ struct ServiceJobTests {
         let dimensions = [("store", "memory"), ("schedule", "job"), ("outcome", "failed")]
         #expect(try metrics.expectCounter("holdfast_job_runs_total", dimensions).totalValue == 2)
     }
-    #endif
 
     @Test("A job that the store refuses fails the start, but not a service that runs")
     func refusedJob() async throws {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Configuration && Logging && ServiceLifecycle
+#if Configuration && ServiceLifecycle
 import HoldfastTestSupport
 import Configuration
 import HoldfastKit

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Metrics
 import Holdfast
 import HoldfastCache
 import HoldfastPrometheus
@@ -156,4 +155,3 @@ struct ExpositionFormatTests {
         #expect(ExpositionFormat(accept: accept) == format)
     }
 }
-#endif

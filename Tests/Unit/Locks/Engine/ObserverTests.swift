@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Logging && Metrics && Tracing
+#if Tracing
 import HoldfastTestSupport
 import Holdfast
 import HoldfastCore

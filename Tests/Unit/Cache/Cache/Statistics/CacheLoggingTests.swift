@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Logging
 import HoldfastCache
 import InMemoryLogging
 import Logging
@@ -57,4 +56,3 @@ struct CacheLoggingTests {
         #expect(levels.suffix(serious.count).allSatisfy { $0 >= .warning })
     }
 }
-#endif

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Metrics
 import HoldfastCache
 import HoldfastCore
+import HoldfastTestSupport
 import HoldfastTesting
 import Metrics
 import MetricsTestKit
@@ -106,4 +106,3 @@ struct CacheMetricsTests {
         #expect(!values.contains { $0.contains("key") })
     }
 }
-#endif

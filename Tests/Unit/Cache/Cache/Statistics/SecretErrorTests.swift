@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if Logging
 import Holdfast
 import HoldfastCache
 import HoldfastCore
@@ -88,4 +87,3 @@ struct SecretErrorTests {
         #expect(self.lines.contains { $0.contains("invoices/42") })
     }
 }
-#endif
