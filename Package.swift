@@ -10,7 +10,7 @@ let isLinux = false
 #endif
 
 let libraries = [
-    "HoldfastCore", "Holdfast", "HoldfastSQLite", "HoldfastSQLiteLocks", "HoldfastRedis", "HoldfastZooKeeper",
+    "HoldfastCore", "Holdfast", "HoldfastSQLiteLocks", "HoldfastRedis", "HoldfastZooKeeper",
     "HoldfastCache", "HoldfastFileCache", "HoldfastMemcached", "HoldfastNATS", "HoldfastHazelcast",
     "HoldfastPostgres", "HoldfastPostgresCache", "HoldfastPostgresKit", "HoldfastVapor", "HoldfastVaporCommands",
     "HoldfastCodec", "HoldfastCompression", "HoldfastEncryption", "HoldfastKit",
@@ -18,7 +18,6 @@ let libraries = [
     "HoldfastAlerts", "HoldfastServer", "HoldfastAccess", "HoldfastAudit", "HoldfastTesting",
 ]
 let tools: [Product] = [
-    .library(name: "HoldfastCommands", targets: ["HoldfastCommands"]),
     .executable(name: "holdfast", targets: ["HoldfastTool"]),
     .executable(name: "holdfast-serve", targets: ["HoldfastServeTool"]),
     .executable(name: "holdfast-demo", targets: ["HoldfastDemoTool"]),
@@ -101,12 +100,9 @@ let metrics = use("Metrics", from: "swift-metrics")
 let lifecycle = use("ServiceLifecycle", from: "swift-service-lifecycle", if: "ServiceLifecycle")
 let telemetry = logging + metrics + lifecycle + use("Tracing", from: "swift-distributed-tracing", if: "Tracing")
 let http =
-    use("NIOCore", "NIOHTTP1", from: "swift-nio", if: "Hummingbird", "HTTPClient")
+    use("NIOCore", "NIOHTTP1", from: "swift-nio", if: "Hummingbird", "HTTPClient", "Vapor")
     + use("HTTPTypes", from: "swift-http-types", if: "Hummingbird", "HTTPClient", "Vapor")
     + use("RawStructuredFieldValues", from: "swift-http-structured-headers", if: "Hummingbird", "HTTPClient")
-let webTypes =
-    use("HTTPTypes", from: "swift-http-types", if: "Hummingbird", "Vapor")
-    + use("NIOCore", from: "swift-nio", if: "Hummingbird", "Vapor") + logging
 let httpClient = http + use("AsyncHTTPClient", from: "async-http-client", if: "Hummingbird", "HTTPClient")
 let hummingbird =
     use("Hummingbird", "HummingbirdCore", from: "hummingbird", if: "Hummingbird")
@@ -122,14 +118,14 @@ let syntax =
 
 // MARK: Modules, in Sources/AREA/MODULE. An area imports only the areas above it, and all may import Base.
 
-let base: Uses = ["HoldfastCore", "HoldfastSystem", "HoldfastSupport"]
+let base: Uses = ["HoldfastCore", "HoldfastSystem"]
 let locks: Uses = ["Holdfast"]
 let cache: Uses = locks + ["HoldfastCache"]
 let stores: Uses = ["HoldfastSQLiteLocks", "HoldfastRedis", "HoldfastPostgres", "HoldfastZooKeeper"]
 let cacheServers: Uses = ["HoldfastMemcached", "HoldfastNATS", "HoldfastHazelcast"]
 let tiers: Uses = ["HoldfastRedisCache", "HoldfastPostgresCache", "HoldfastFileCache"] + cacheServers
 let values: Uses = ["HoldfastCodec", "HoldfastCompression", "HoldfastEncryption"]
-let operations: Uses = ["HoldfastAccess", "HoldfastAlerts", "HoldfastAudit", "HoldfastOperators", "HoldfastViews"]
+let operations: Uses = ["HoldfastAccess", "HoldfastAlerts", "HoldfastAudit", "HoldfastViews"]
 let compressors = ["LZ4", "Snappy", "Zstd"].flatMap { use("C\($0)", if: $0) }
 
 area("C") {
@@ -149,20 +145,17 @@ area("C", if: isLinux) { Target.target(name: "CHoldfastProcess") }
 area("Base") {
     Target.target(name: "HoldfastCore", dependencies: deque, swiftSettings: strict())
     Target.target(name: "HoldfastSystem", dependencies: ["HoldfastCore", "CProcessor"], swiftSettings: strict())
-    Target.target(name: "HoldfastSupport", dependencies: ["HoldfastCore", "HoldfastSystem"], swiftSettings: strict())
 }
 area("Clients") {
     let transport: Uses = ["HoldfastConnection"] + deque + nio
     module("HoldfastRedisClient", uses: ["CHiredisReader"] + transport + metrics, isUnsafe: true)
     module("HoldfastConnection", uses: nio + tls)
-    module("HoldfastMemcachedClient", uses: transport)
     module("HoldfastPostgresClient", uses: ["CPostgres"], embeds: "SQL", isUnsafe: true)
     module("HoldfastSQLiteClient", uses: ["CHoldfastSQLite"])
 }
 area("Locks") {
     module("Holdfast", uses: deque + telemetry)
     module("HoldfastSQLiteLocks", uses: ["HoldfastSQLiteClient"])
-    module("HoldfastSQLite", uses: locks + ["HoldfastSQLiteLocks"] + grdb)
     module("HoldfastRedis", uses: ["HoldfastRedisClient"] + nio, embeds: "Scripts", isUnsafe: true)
     module("HoldfastPostgres", uses: ["HoldfastPostgresClient"], embeds: "SQL")
     module("HoldfastZooKeeper", uses: ["CZooKeeper"] + logging, isUnsafe: true)
@@ -170,10 +163,9 @@ area("Locks") {
 area("Cache") {
     let keyValueClient: Uses = ["HoldfastConnection", "HoldfastKeyValue", "HoldfastRequestClient"]
     module("HoldfastCache", uses: locks + deque + heap + telemetry)
-    module("HoldfastOperators", uses: cache)
     module("HoldfastRedisCache", uses: cache + ["HoldfastRedisClient"] + nio, embeds: "Scripts")
     module("HoldfastFileCache", uses: cache + ["HoldfastSQLiteClient"])
-    module("HoldfastMemcached", uses: cache + ["HoldfastMemcachedClient", "HoldfastKeyValue"] + nio)
+    module("HoldfastMemcached", uses: cache + ["HoldfastConnection", "HoldfastKeyValue"] + deque + nio)
     module("HoldfastKeyValue", uses: cache)
     module("HoldfastRequestClient", uses: cache + ["HoldfastConnection"] + nio)
     module("HoldfastPostgresCache", uses: cache + ["HoldfastPostgresClient", "HoldfastKeyValue"], embeds: "SQL")
@@ -181,29 +173,23 @@ area("Cache") {
     module("HoldfastHazelcast", uses: cache + keyValueClient + nio)
 }
 area("Values") {
-    let formats: Uses = ["HoldfastPickle", "HoldfastMessagePack"]
-    let python: Uses = formats + ["HoldfastCompression", "HoldfastRedisCache"]
-    module("HoldfastPickle", uses: cache)
-    module("HoldfastMessagePack", uses: cache + ["HoldfastPickle"])
-    module("HoldfastJSONSchema", uses: cache)
-    module("HoldfastCodec", uses: cache + formats + ["HoldfastJSONSchema"] + protobuf + yams)
+    let python: Uses = ["HoldfastCodec", "HoldfastCompression", "HoldfastRedisCache"]
+    module("HoldfastCodec", uses: cache + protobuf + yams)
     module("HoldfastCompression", uses: cache + ["CZlib"] + compressors, isUnsafe: true)
     module("HoldfastEncryption", uses: cache + encryption)
     module("HoldfastPython", uses: python + crypto, embeds: "Scripts")
 }
 area("Integrations") {
     let usualStores: Uses = ["HoldfastRedis", "HoldfastRedisCache", "HoldfastSQLiteLocks", "HoldfastFileCache"]
-    let setup: Uses = cache + ["HoldfastSetup"] + logging + metrics
-    module("HoldfastSetup", uses: cache + logging + metrics)
+    let setup: Uses = cache + logging + metrics
     module("HoldfastPostgresKit", uses: setup + ["HoldfastPostgres", "HoldfastPostgresCache"])
     let optionalStores = use("HoldfastPostgresKit", if: "Postgres") + use("HoldfastZooKeeper", if: "ZooKeeper")
     module("HoldfastKit", uses: setup + usualStores + optionalStores + configuration)
-    let webLayer: Uses = ["HoldfastHTTP", "HoldfastWeb", "HoldfastPrometheus"]
-    module("HoldfastVapor", uses: setup + ["HoldfastPostgresKit"] + webLayer + webTypes + vapor)
-    module("HoldfastHTTP", uses: cache + http)
+    let webLayer: Uses = ["HoldfastWeb", "HoldfastPrometheus"]
+    module("HoldfastVapor", uses: setup + ["HoldfastPostgresKit"] + webLayer + http + vapor)
     let certificates = use("NIOSSL", from: "swift-nio-ssl", if: "HTTPClient")
-    module("HoldfastHTTPClient", uses: cache + ["HoldfastHTTP"] + httpClient + certificates)
-    module("HoldfastWeb", uses: cache + ["HoldfastHTTP"] + webTypes)
+    module("HoldfastHTTPClient", uses: cache + ["HoldfastWeb"] + httpClient + certificates)
+    module("HoldfastWeb", uses: cache + http + logging)
     module("HoldfastHummingbird", uses: cache + webLayer + hummingbird)
     module("HoldfastGRDB", uses: cache + ["CHoldfastSQLite"] + grdb + lifecycle)
     module("HoldfastMacros", uses: cache + ["HoldfastMacrosPlugin"])
@@ -214,8 +200,8 @@ area("Integrations") {
 area("Server") {
     module("HoldfastAccess", uses: crypto)
     module("HoldfastAudit", uses: crypto)
-    module("HoldfastViews", uses: cache + ["HoldfastAlerts", "HoldfastOperators"])
-    module("HoldfastServer", uses: cache + operations + ["HoldfastHTTP"] + hummingbird, embeds: "Page")
+    module("HoldfastViews", uses: cache + ["HoldfastAlerts"])
+    module("HoldfastServer", uses: cache + operations + ["HoldfastWeb"] + hummingbird, embeds: "Page")
 }
 area("Tool") {
     let postgres: Uses = cache + ["HoldfastPostgres", "HoldfastPostgresCache", "HoldfastTerminal"] + arguments
@@ -230,9 +216,8 @@ area("Tool", if: isLinux) {
     let serverPackages = hummingbird + httpClient + tls + use("Yams", from: "Yams", if: "Hummingbird")
     module("HoldfastConsole", uses: ["CHoldfastProcess", "HoldfastTerminal"])
     module("HoldfastDemo", uses: cache + ["HoldfastConsole"])
-    module("HoldfastBench", uses: cache + ["HoldfastConsole", "HoldfastCodec", "CZlib", "CLzma"])
     let parts = stores + tiers + values + operations + ["HoldfastKit", "HoldfastStoreCommands"]
-    module("HoldfastCommands", uses: parts + terminal + ["HoldfastBench"] + arguments)
+    module("HoldfastCommands", uses: parts + terminal + ["CZlib", "CLzma"] + arguments)
     program("HoldfastTool", uses: ["HoldfastCommands"])
     program("HoldfastServeTool", uses: ["HoldfastConsole"] + served + serverPackages + arguments)
     program("HoldfastDemoTool", uses: terminal + ["HoldfastSQLiteLocks"])
@@ -254,7 +239,7 @@ let web = hummingbird + httpClient + use("HummingbirdTesting", from: "hummingbir
 
 package.targets.append(.target(name: "CHoldfastTestDefaults", path: "Tests/Support/Defaults", publicHeadersPath: "."))
 support("HoldfastTestSupport", in: "Common")
-support("CacheTestSupport", in: "Cache", uses: ["HoldfastTestSupport", "HoldfastKeyValue", "HoldfastOperators"])
+support("CacheTestSupport", in: "Cache", uses: ["HoldfastTestSupport", "HoldfastKeyValue", "HoldfastViews"])
 support("RedisTestSupport", in: "Redis", uses: ["HoldfastTestSupport"] + redis)
 support("TierTestSupport", in: "Tiers", uses: ["HoldfastTestSupport"] + tiers, exclude: ["hazelcast_member.py"])
 support("PostgresTestSupport", in: "Postgres", uses: ["HoldfastTestSupport", "HoldfastPostgres"], exclude: ["SQL"])
@@ -266,13 +251,13 @@ let keyClient =
 support("KeyTestSupport", in: "Keys", uses: ["CZlib"] + keyClient)
 
 tests("Base/Core", .unit)
-tests("Base/Text", .unit, uses: ["HoldfastMemcachedClient", "HoldfastRedis", "HoldfastZooKeeper"])
+tests("Base/Text", .unit, uses: ["HoldfastMemcached", "HoldfastRedis", "HoldfastZooKeeper"])
 tests("Base/JSON", .unit)
 tests("Base/Processes", .integration)
 tests("Base/System", .unit)
 tests("Clients/Connection", .unit, .integration, uses: ["HoldfastConnection"] + nio)
 tests("Locks/Engine", .unit, uses: recorders)
-tests("Locks/SQLite", .integration, uses: ["HoldfastSQLite"])
+tests("Locks/SQLite", .integration, uses: ["HoldfastGRDB", "HoldfastSQLiteLocks"])
 tests("Locks/Redis", .unit, .integration, uses: ["RedisTestSupport"])
 tests("Locks/Redis", .fault, uses: ["RedisTestSupport"], scripts: ["Partners"])
 tests("Locks/Postgres", .unit, .integration, .fault, uses: ["PostgresTestSupport"])
@@ -319,9 +304,9 @@ tests("Server/Server", .unit, uses: ["HoldfastServer", "HoldfastViews"])
 if isLinux {
     support("CommandTestSupport", in: "Command", uses: ["PostgresTestSupport", "HoldfastCommands"])
     let servers: Uses = ["RedisTestSupport", "PostgresTestSupport"]
-    tests("Locks/Stores", .integration, .fault, uses: stores + ["HoldfastSQLite", "HoldfastViews"] + servers)
+    tests("Locks/Stores", .integration, .fault, uses: stores + ["HoldfastGRDB", "HoldfastViews"] + servers)
     tests("Locks/ZooKeeper", .integration, uses: ["ZooKeeperTestSupport"] + recorders)
-    tests("Locks/SQLite", .fault, uses: ["HoldfastSQLite"] + commands)
+    tests("Locks/SQLite", .fault, uses: ["HoldfastGRDB", "HoldfastSQLiteLocks"] + commands)
     tests("Cache/Tiers", .integration, uses: ["TierTestSupport", "CacheTestSupport"] + commands + nio)
     tests("Cache/Tiers", .trait, uses: ["TierTestSupport"])
     let workers: Uses = ["TierTestSupport", "CacheTestSupport", "CacheWorker", "StampedeWorker"]

@@ -26,15 +26,11 @@ from modulemaps import module_map_flags
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 # What a library brings: its own declarations, and those of modules that it exports again.
 EXPORTED = {
-    "HoldfastCodec": ["HoldfastJSONSchema", "HoldfastMessagePack", "HoldfastPickle"],
-    "HoldfastHTTPClient": ["HoldfastHTTP"],
-    "HoldfastHummingbird": ["HoldfastHTTP", "HoldfastWeb"],
-    "HoldfastKit": ["HoldfastSetup"],
-    "HoldfastMemcached": ["HoldfastMemcachedClient", "HoldfastConnection"],
+    "HoldfastHTTPClient": ["HoldfastWeb"],
+    "HoldfastHummingbird": ["HoldfastWeb"],
+    "HoldfastMemcached": ["HoldfastConnection"],
     "HoldfastPostgres": ["HoldfastPostgresClient"],
-    "HoldfastPostgresKit": ["HoldfastSetup"],
     "HoldfastRedis": ["HoldfastRedisClient"],
-    "HoldfastSQLite": ["HoldfastSQLiteLocks"],
     "HoldfastVapor": ["HoldfastWeb"],
 }
 MANIFEST = (ROOT / "Package.swift").read_text(encoding="utf-8")

@@ -13,9 +13,9 @@ ROOT = pathlib.Path(__file__).resolve().parents[1]
 # An area imports only the areas before it.
 AREAS = ["C", "Base", "Clients", "Locks", "Cache", "Values", "Integrations", "Server", "Tool"]
 # In Locks and Cache, all modules but these are stores, tiers and buses, which do not import each other.
-ENGINES = {"Holdfast", "HoldfastCache", "HoldfastKeyValue", "HoldfastRequestClient", "HoldfastOperators"}
-# The product HoldfastSQLite is the store and a table for GRDB. The tier for Python takes a RedisCacheConnection.
-EXCEPTIONS = {("HoldfastSQLite", "HoldfastSQLiteLocks"), ("HoldfastPython", "HoldfastRedisCache")}
+ENGINES = {"Holdfast", "HoldfastCache", "HoldfastKeyValue", "HoldfastRequestClient"}
+# The tier for Python takes a RedisCacheConnection.
+EXCEPTIONS = {("HoldfastPython", "HoldfastRedisCache")}
 # They make stores and tiers from a URL.
 KITS = {"HoldfastKit", "HoldfastPostgresKit"}
 TESTING = "HoldfastTesting"
@@ -54,7 +54,7 @@ def line_problem(module: str | None, line: str, previous: str) -> str | None:
         return f"import HoldfastSystem instead of {imported}"
     if imported == "FoundationEssentials" and "canImport(FoundationEssentials)" not in previous:
         return "macOS has no FoundationEssentials; import it under #if canImport(FoundationEssentials)"
-    if imported in ("HoldfastSystem", "HoldfastSupport") and "@_exported" in line:
+    if imported == "HoldfastSystem" and "@_exported" in line:
         return f"{imported} is internal, and must not be exported"
     return arrow_problem(module, imported) if module else None
 

@@ -58,7 +58,7 @@ def main() -> int:
         for kit, count in lines.items()
         if not recorded[kit] - SLACK <= count <= recorded[kit]
     ]
-    findings += [f"{kit} must not compile HoldfastOperators" for kit, names in modules.items() if "HoldfastOperators" in names]
+    findings += [f"{kit} must not compile HoldfastViews" for kit, names in modules.items() if "HoldfastViews" in names]
     if any(name.startswith("NIO") for name in modules["HoldfastPostgresKit"]):
         findings.append("HoldfastPostgresKit must not compile SwiftNIO")
     print("".join(f".ci/kits.txt:1: {finding}\n" for finding in findings), end="")

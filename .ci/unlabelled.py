@@ -18,6 +18,7 @@ MOST_ARGUMENTS = 5
 # LockOptions and CacheServiceConfiguration are the types for new ones.
 RELEASED = {
     "CacheService.swift": {"withCacheService"},
+    "HoldfastService+URL.swift": {"withHoldfast"},
     "LockRequest.swift": {"init"},
     "LockService+MultiLock.swift": {"acquireAll", "tryWithLocks", "withLocks"},
     "LockService+Scoped.swift": {"tryWithLock", "withLock"},

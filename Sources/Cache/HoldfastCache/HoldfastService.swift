@@ -2,7 +2,7 @@
 
 public import Holdfast
 package import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import Synchronization
 
 #if ServiceLifecycle

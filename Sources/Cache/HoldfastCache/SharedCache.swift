@@ -2,7 +2,7 @@
 
 import Holdfast
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 /// A cache that several processes share: memory in each process, in front of a shared tier.
 ///

@@ -3,7 +3,7 @@
 public import HoldfastCache
 public import HoldfastConnection
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 public import NIOCore
 
 /// The addresses of members of a Hazelcast cluster, and the options of a connection.

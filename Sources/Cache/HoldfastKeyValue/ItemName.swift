@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 /// The name of an item: `NAMESPACE.e.KEY`, `NAMESPACE.marks` or `NAMESPACE.tags`.
 ///

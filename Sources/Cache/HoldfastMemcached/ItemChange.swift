@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
-import HoldfastMemcachedClient
 import NIOCore
 
 /// The change of one item: a write of an entry, or its removal.

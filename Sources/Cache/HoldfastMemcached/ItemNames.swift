@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
-import HoldfastMemcachedClient
-import HoldfastSupport
+import HoldfastSystem
 
 /// The keys of one namespace on the servers.
 ///

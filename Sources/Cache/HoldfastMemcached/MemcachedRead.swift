@@ -3,7 +3,6 @@
 import HoldfastCache
 import HoldfastCore
 import HoldfastKeyValue
-import HoldfastMemcachedClient
 import NIOCore
 import Synchronization
 

@@ -3,8 +3,7 @@
 public import HoldfastCache
 import HoldfastCore
 import HoldfastKeyValue
-import HoldfastMemcachedClient
-import HoldfastSupport
+import HoldfastSystem
 import NIOCore
 import Synchronization
 

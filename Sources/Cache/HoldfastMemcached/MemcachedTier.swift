@@ -3,7 +3,6 @@
 public import HoldfastCache
 import HoldfastCore
 import HoldfastKeyValue
-public import HoldfastMemcachedClient
 import Synchronization
 
 /// A cache tier that stores entries in Memcached, on one server or several.

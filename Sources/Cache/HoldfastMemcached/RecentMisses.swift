@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
-import HoldfastMemcachedClient
 
 /// What this process has read at keys that had no entry.
 ///

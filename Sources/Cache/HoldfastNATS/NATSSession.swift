@@ -3,7 +3,7 @@
 import DequeModule
 import HoldfastCache
 import HoldfastConnection
-import HoldfastSupport
+import HoldfastSystem
 import NIOCore
 
 #if canImport(FoundationEssentials)

@@ -5,7 +5,7 @@ import HoldfastCache
 import HoldfastCore
 import HoldfastKeyValue
 import HoldfastPostgresClient
-import HoldfastSupport
+import HoldfastSystem
 
 /// The claims of loads in the rows of `cache_entries`; see `claims.sql`.
 struct EntryClaims: TierClaimStore {

@@ -4,7 +4,7 @@ import HoldfastCache
 import HoldfastCore
 import HoldfastKeyValue
 import HoldfastPostgresClient
-import HoldfastSupport
+import HoldfastSystem
 
 /// What operators ask of the table `cache_entries`: the server adds up sizes, and sends no values.
 ///

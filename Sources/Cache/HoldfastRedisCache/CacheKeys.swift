@@ -2,7 +2,7 @@
 
 import HoldfastCore
 import HoldfastRedisClient
-import HoldfastSupport
+import HoldfastSystem
 
 /// The keys of one namespace on a server.
 ///

@@ -4,7 +4,7 @@ import Holdfast
 import HoldfastCache
 import HoldfastCore
 import HoldfastRedisClient
-import HoldfastSupport
+import HoldfastSystem
 
 /// The claims of loads beside their entries: the read of a key takes one, and the write of its value ends it.
 ///

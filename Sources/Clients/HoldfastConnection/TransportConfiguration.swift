@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastSupport
+package import HoldfastSystem
 import NIOCore
 
 /// The configuration of a client on a ``Connection``, whose settings for TLS and keep-alive are read and checked here.

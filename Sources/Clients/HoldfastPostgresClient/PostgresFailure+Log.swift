@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastSupport
+import HoldfastSystem
 
 extension PostgresFailure: LoggableError {
     /// The SQLSTATE alone, because the server's message can quote values.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 /// A URL of libpq or of Vapor's driver, with the settings of Holdfast in its query.
 package struct PostgresURL: Sendable, Hashable, CustomStringConvertible {

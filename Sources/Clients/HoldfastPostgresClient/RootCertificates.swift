@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
-import HoldfastSupport
 import HoldfastSystem
 
 /// The root certificates of the system, which libpq finds itself only from version 16 on, and only on request.

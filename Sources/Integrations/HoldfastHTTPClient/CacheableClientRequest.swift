@@ -3,8 +3,8 @@
 #if HTTPClient
 import AsyncHTTPClient
 import HTTPTypes
-import HoldfastHTTP
-import HoldfastSupport
+import HoldfastWeb
+import HoldfastSystem
 import NIOHTTP1
 
 #if canImport(FoundationEssentials)

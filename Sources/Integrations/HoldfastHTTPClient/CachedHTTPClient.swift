@@ -4,7 +4,7 @@
 public import AsyncHTTPClient
 import HTTPTypes
 public import HoldfastCache
-public import HoldfastHTTP
+public import HoldfastWeb
 public import NIOCore
 import NIOHTTP1
 

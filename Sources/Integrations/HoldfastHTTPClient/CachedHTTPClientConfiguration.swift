@@ -2,7 +2,7 @@
 
 #if HTTPClient
 public import HTTPTypes
-import HoldfastHTTP
+import HoldfastWeb
 
 #if canImport(FoundationEssentials)
 package import FoundationEssentials

@@ -2,7 +2,7 @@
 
 #if HTTPClient
 import AsyncHTTPClient
-import HoldfastHTTP
+import HoldfastWeb
 import NIOHTTP1
 
 #if canImport(FoundationEssentials)

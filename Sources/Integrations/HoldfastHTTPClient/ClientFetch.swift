@@ -3,7 +3,7 @@
 #if HTTPClient
 import AsyncHTTPClient
 import HTTPTypes
-import HoldfastHTTP
+import HoldfastWeb
 import NIOCore
 import NIOHTTP1
 

@@ -4,7 +4,7 @@
 import AsyncHTTPClient
 import HTTPTypes
 import HoldfastCache
-import HoldfastHTTP
+import HoldfastWeb
 import NIOCore
 import NIOHTTP1
 

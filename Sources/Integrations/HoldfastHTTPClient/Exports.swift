@@ -2,5 +2,5 @@
 
 #if HTTPClient
 @_exported public import HoldfastCache
-@_exported public import HoldfastHTTP
+@_exported public import HoldfastWeb
 #endif

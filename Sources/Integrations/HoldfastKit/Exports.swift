@@ -3,7 +3,6 @@
 // Locks and caches, so that one import is enough.
 @_exported public import Holdfast
 @_exported public import HoldfastCache
-@_exported public import HoldfastSetup
 
 #if Postgres
 @_exported public import HoldfastPostgresKit

@@ -3,8 +3,6 @@
 import Holdfast
 public import HoldfastCache
 public import HoldfastCore
-public import HoldfastSetup
-import HoldfastSupport
 import HoldfastSystem
 public import Logging
 public import Metrics
@@ -147,7 +145,6 @@ extension HoldfastService {
 ///   - url: A Redis, PostgreSQL or ZooKeeper URL, `file:/DIRECTORY`, `sqlite:PATH` or `memory:`.
 ///   - cachesURL: The URL of another store for shared caches, sessions and the reports for operators.
 ///   - logger: Gets the log of locks, jobs and caches. Without one, failures go to standard error.
-///   - metrics: Gets their metrics, such as `MetricsSystem.factory`.
 ///   - clock: The clock of leases, lifetimes and schedules; replace it in tests, with the URL `memory:`.
 ///   - configuration: Settings and further observers.
 ///   - body: The work. It runs in a child task, in the caller's isolation.
@@ -157,7 +154,6 @@ public func withHoldfast<Result>(
     url: String,
     cachesURL: String? = nil,
     logger: Logger? = nil,
-    metrics: (any MetricsFactory)? = nil,
     clock: any LeaseClock = ContinuousClock(),
     configuration: HoldfastConfiguration = HoldfastConfiguration(),
     _ body: (HoldfastService) async throws -> Result
@@ -166,7 +162,6 @@ public func withHoldfast<Result>(
         url: url,
         cachesURL: cachesURL,
         logger: logger,
-        metrics: metrics,
         clock: clock,
         configuration: configuration
     )

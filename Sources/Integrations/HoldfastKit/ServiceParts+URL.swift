@@ -3,8 +3,7 @@
 import Holdfast
 import HoldfastCache
 import HoldfastCore
-import HoldfastSetup
-import HoldfastSupport
+import HoldfastSystem
 
 #if Postgres
 import HoldfastPostgresKit

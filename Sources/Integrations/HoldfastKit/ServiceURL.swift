@@ -2,7 +2,7 @@
 
 import HoldfastCore
 import HoldfastRedis
-import HoldfastSupport
+import HoldfastSystem
 
 /// The URL of a store that a `HoldfastService` can use, as a user writes it; `holdfast --store` reads the same forms.
 package enum ServiceURL: Sendable {

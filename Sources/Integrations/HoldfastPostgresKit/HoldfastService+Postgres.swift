@@ -4,8 +4,7 @@ public import HoldfastCache
 package import HoldfastCore
 import HoldfastPostgres
 import HoldfastPostgresCache
-public import HoldfastSetup
-import HoldfastSupport
+import HoldfastSystem
 public import Logging
 public import Metrics
 

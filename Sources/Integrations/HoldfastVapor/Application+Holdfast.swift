@@ -5,7 +5,6 @@ import Fluent
 public import HoldfastCache
 import HoldfastCore
 import HoldfastPostgresClient
-public import HoldfastSetup
 public import Metrics
 public import Vapor
 

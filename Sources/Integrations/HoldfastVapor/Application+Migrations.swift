@@ -6,7 +6,7 @@ import Holdfast
 import HoldfastCache
 import HoldfastCore
 import HoldfastPostgresKit
-import HoldfastSupport
+import HoldfastSystem
 import Synchronization
 public import Vapor
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 extension ZooKeeperConfiguration {
     /// Creates a configuration from a URL.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 /// A client that the server has recognised, with the rules that apply to it.
 ///

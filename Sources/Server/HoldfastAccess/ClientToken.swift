@@ -2,7 +2,7 @@
 
 import Crypto
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 /// The secret with which a client proves its name: `hf_NAME_SECRET`, with 160 random bits.
 ///

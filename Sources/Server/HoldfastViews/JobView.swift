@@ -2,7 +2,7 @@
 
 package import Holdfast
 package import HoldfastCore
-package import HoldfastSupport
+package import HoldfastSystem
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials

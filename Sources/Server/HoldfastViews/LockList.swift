@@ -2,7 +2,7 @@
 
 package import Holdfast
 package import HoldfastCore
-package import HoldfastSupport
+package import HoldfastSystem
 
 /// The lists of holders and waiters.
 package enum LockList: String, Sendable, CaseIterable {

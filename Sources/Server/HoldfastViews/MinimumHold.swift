@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastSupport
+import HoldfastSystem
 
 /// The program name by which `holdfast run --at-least` marks a lock that stays held on purpose after its process ends.
 package enum MinimumHold {

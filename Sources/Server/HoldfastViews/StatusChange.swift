@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCore
-package import HoldfastSupport
+package import HoldfastSystem
 
 /// A change between two reads of a store.
 package struct StatusChange: Sendable, Hashable {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCore
-package import HoldfastSupport
+package import HoldfastSystem
 
 /// Shows the state of resources, for people and for scripts.
 package enum StatusView {

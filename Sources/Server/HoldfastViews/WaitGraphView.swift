@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCore
-package import HoldfastSupport
+package import HoldfastSystem
 
 /// Shows the wait-for graph in several formats.
 package struct WaitGraphView: Sendable {

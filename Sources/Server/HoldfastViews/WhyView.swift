@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCore
-package import HoldfastSupport
+package import HoldfastSystem
 
 /// Explains why a resource is not free: its holders, what they wait for, and so on.
 package struct WhyView: Sendable {

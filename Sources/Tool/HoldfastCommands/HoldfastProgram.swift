@@ -3,7 +3,6 @@
 import ArgumentParser
 import HoldfastConsole
 import HoldfastCore
-import HoldfastSupport
 import HoldfastSystem
 
 /// The program `holdfast`.

@@ -3,7 +3,6 @@
 import Holdfast
 package import HoldfastConsole
 package import HoldfastCore
-import HoldfastSupport
 import HoldfastSystem
 
 /// The store of a demo, which each of its processes opens.

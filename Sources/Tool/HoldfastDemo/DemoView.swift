@@ -2,8 +2,7 @@
 
 package import HoldfastConsole
 package import HoldfastCore
-package import HoldfastSupport
-import HoldfastSystem
+package import HoldfastSystem
 
 /// Prints the progress of the demo.
 ///

@@ -4,7 +4,6 @@ import Holdfast
 import HoldfastCache
 import HoldfastConsole
 package import HoldfastCore
-import HoldfastSupport
 import HoldfastSystem
 import Synchronization
 

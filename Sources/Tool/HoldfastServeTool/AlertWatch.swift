@@ -7,7 +7,7 @@ import HoldfastAlerts
 import HoldfastConsole
 import HoldfastHummingbird
 import HoldfastServer
-import HoldfastSupport
+import HoldfastSystem
 import NIOCore
 import NIOHTTP1
 import ServiceLifecycle

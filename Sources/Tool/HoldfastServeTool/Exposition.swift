@@ -3,7 +3,7 @@
 #if Hummingbird
 import HoldfastCache
 import HoldfastHummingbird
-import HoldfastOperators
+import HoldfastViews
 import HoldfastPrometheus
 import HoldfastServer
 import Hummingbird

@@ -7,7 +7,7 @@ import HoldfastCommands
 import HoldfastConsole
 import HoldfastCore
 import HoldfastServer
-import HoldfastSupport
+import HoldfastSystem
 import ServiceLifecycle
 import Synchronization
 

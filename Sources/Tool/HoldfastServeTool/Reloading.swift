@@ -5,7 +5,6 @@
 import HoldfastAudit
 import HoldfastCommands
 import HoldfastConsole
-import HoldfastSupport
 import HoldfastSystem
 import ServiceLifecycle
 

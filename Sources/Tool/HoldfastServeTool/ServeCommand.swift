@@ -11,7 +11,7 @@ import HoldfastCore
 import HoldfastHummingbird
 import HoldfastPrometheus
 import HoldfastServer
-import HoldfastSupport
+import HoldfastSystem
 import Hummingbird
 import HummingbirdCore
 import Logging

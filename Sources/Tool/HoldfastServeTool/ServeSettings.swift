@@ -4,7 +4,7 @@
 import HoldfastCommands
 import HoldfastConsole
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 /// The settings of `holdfast serve`: options come first, then variables, then the file.
 ///

@@ -6,8 +6,8 @@ import Holdfast
 import HoldfastCache
 import HoldfastCommands
 import HoldfastConsole
-import HoldfastOperators
-import HoldfastSupport
+import HoldfastViews
+import HoldfastSystem
 
 /// The shared caches that the server shows.
 struct ServedCacheOptions: ParsableArguments {

@@ -4,7 +4,6 @@
 import HoldfastCommands
 import HoldfastConsole
 import HoldfastServer
-import HoldfastSupport
 import HoldfastSystem
 import HummingbirdCore
 import Logging

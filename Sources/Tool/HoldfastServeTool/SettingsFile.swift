@@ -3,7 +3,6 @@
 #if Hummingbird
 import HoldfastCommands
 import HoldfastConsole
-import HoldfastSupport
 import HoldfastSystem
 import Yams
 

@@ -2,7 +2,7 @@
 
 package import HoldfastCache
 import HoldfastPostgresClient
-import HoldfastSupport
+import HoldfastSystem
 package import HoldfastTerminal
 
 extension PostgresFailure: StoreFailureCause {}

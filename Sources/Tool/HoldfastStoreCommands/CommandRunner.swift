@@ -3,7 +3,6 @@
 package import ArgumentParser
 import HoldfastCache
 import HoldfastCore
-import HoldfastSupport
 import HoldfastSystem
 import HoldfastTerminal
 

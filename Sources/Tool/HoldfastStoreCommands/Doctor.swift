@@ -3,11 +3,10 @@
 package import Holdfast
 import HoldfastCache
 package import HoldfastCore
-package import HoldfastOperators
 import HoldfastPostgres
 import HoldfastPostgresCache
-import HoldfastSupport
-import HoldfastViews
+import HoldfastSystem
+package import HoldfastViews
 
 /// The checks of `holdfast doctor` that do not depend on a URL.
 package struct Doctor: Sendable {

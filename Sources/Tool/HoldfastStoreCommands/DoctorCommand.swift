@@ -2,7 +2,7 @@
 
 package import ArgumentParser
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastTerminal
 import HoldfastViews
 

@@ -5,7 +5,6 @@ import Holdfast
 import HoldfastAccess
 import HoldfastAudit
 import HoldfastCore
-import HoldfastSupport
 import HoldfastSystem
 import HoldfastTerminal
 import HoldfastViews

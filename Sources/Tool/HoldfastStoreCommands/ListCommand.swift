@@ -4,7 +4,7 @@ package import ArgumentParser
 package import Holdfast
 import HoldfastCache
 package import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastTerminal
 import HoldfastViews
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastTerminal
 
 extension PartialListing {

@@ -4,7 +4,7 @@ package import ArgumentParser
 package import Holdfast
 package import HoldfastCache
 package import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastTerminal
 
 /// Where the commands of this module find their store: in the options of `holdfast`, or in an application.

@@ -2,7 +2,7 @@
 
 package import Holdfast
 package import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastTerminal
 import Synchronization
 

@@ -4,7 +4,7 @@ package import ArgumentParser
 import Holdfast
 import HoldfastCache
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastTerminal
 import HoldfastViews
 

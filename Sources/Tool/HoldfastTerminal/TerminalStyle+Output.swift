@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastSupport
-import HoldfastSystem
+package import HoldfastSystem
 
 extension TerminalStyle {
     /// The style for stdout: plain, unless it is a capable terminal and `NO_COLOR` is not set (no-color.org).

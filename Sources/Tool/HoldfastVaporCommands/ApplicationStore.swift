@@ -5,12 +5,12 @@ import ArgumentParser
 import Holdfast
 import HoldfastCache
 import HoldfastCore
-import HoldfastOperators
+import HoldfastViews
 import HoldfastPostgres
 import HoldfastPostgresCache
 import HoldfastPostgresClient
 import HoldfastStoreCommands
-import HoldfastSupport
+import HoldfastSystem
 
 /// The store of an application's service, in the place of the option `--store`.
 struct ApplicationStore: StoreSource {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
-import HoldfastSupport
+import HoldfastSystem
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials

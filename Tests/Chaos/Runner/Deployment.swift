@@ -4,7 +4,7 @@ import Holdfast
 import HoldfastPostgres
 import HoldfastRedis
 import HoldfastSQLiteLocks
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting
 import HoldfastZooKeeper

@@ -2,7 +2,6 @@
 
 import HoldfastCache
 import HoldfastCore
-import HoldfastMemcachedClient
 import NIOCore
 
 @testable import HoldfastKeyValue

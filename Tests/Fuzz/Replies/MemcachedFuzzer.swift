@@ -2,7 +2,7 @@
 
 import NIOCore
 
-@testable import HoldfastMemcachedClient
+@testable import HoldfastMemcached
 
 extension Fuzzer {
     /// Replies are the same however they are split, and no value exceeds the limit. The first byte chooses the command.

@@ -3,10 +3,10 @@
 import HoldfastCommands
 import HoldfastCore
 import HoldfastHazelcast
-import HoldfastMemcachedClient
+import HoldfastMemcached
 import HoldfastNATS
 import HoldfastRedis
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastZooKeeper
 
 extension Fuzzer {

@@ -2,7 +2,7 @@
 
 import Holdfast
 package import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 /// Finds the claims of loads in a tier: beside the entries where the tier can keep them there, and otherwise as records.
 package final class ClaimLocator: Sendable {

@@ -2,7 +2,7 @@
 
 import Holdfast
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import Synchronization
 
 /// The claims of one operation as locks of a lock service, with their outcomes in the tier.

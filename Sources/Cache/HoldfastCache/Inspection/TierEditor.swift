@@ -2,7 +2,7 @@
 
 import Holdfast
 package import HoldfastCore
-package import HoldfastSupport
+package import HoldfastSystem
 import Synchronization
 
 /// Changes entries of a cache in its tier for operators, without knowing the type of its values, and notifies the

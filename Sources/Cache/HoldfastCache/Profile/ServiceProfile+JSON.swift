@@ -2,7 +2,7 @@
 
 import Holdfast
 import HoldfastCore
-package import HoldfastSupport
+package import HoldfastSystem
 
 /// The form in which profiles travel between processes.
 extension ServiceProfile {

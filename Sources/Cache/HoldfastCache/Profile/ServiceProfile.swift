@@ -2,7 +2,7 @@
 
 public import Holdfast
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 /// What fills the memory of a running service, where it spends its time, and what it sends and receives.
 ///

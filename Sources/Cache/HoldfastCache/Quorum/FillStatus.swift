@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 /// What has become of the last ``QuorumFill``, unless it has succeeded; a row among the signs of the drivers.
 enum FillStatus {

@@ -2,7 +2,7 @@
 
 import Holdfast
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import Synchronization
 
 /// One pass over a ``QuorumTable``, which fills the servers that are new or have restarted.

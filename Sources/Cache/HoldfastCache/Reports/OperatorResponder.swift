@@ -2,7 +2,6 @@
 
 import Holdfast
 import HoldfastCore
-import HoldfastSupport
 import HoldfastSystem
 import Synchronization
 

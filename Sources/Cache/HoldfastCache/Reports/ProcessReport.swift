@@ -2,7 +2,7 @@
 
 package import Holdfast
 package import HoldfastCore
-package import HoldfastSupport
+package import HoldfastSystem
 import Synchronization
 
 /// What a process tells operators about its caches.

@@ -107,16 +107,21 @@ final class GuardedLocks: Sendable {
     ///
     /// - Parameters:
     ///   - resource: The resource.
+    ///   - mode: The lock mode.
     ///   - options: The lease and the label.
     ///   - budget: The timeout budget of the load; `nil` for other callers, who wait for the response. A lock that is
     ///     acquired after the load has stopped waiting is released.
     /// - Returns: The lock; `nil` if another owner has it.
     /// - Throws: `LockError`, or `CancellationError`.
-    func tryAcquire(_ resource: Resource, options: LockOptions, by budget: TimeoutBudget? = nil) async throws -> Lease?
-    {
+    func tryAcquire(
+        _ resource: Resource,
+        mode: LockMode = .exclusive,
+        options: LockOptions,
+        by budget: TimeoutBudget? = nil
+    ) async throws -> Lease? {
         try await self.gate.ask(by: budget, within: self.limit) {
             do {
-                return try await self.locks.tryAcquire(resource, options: options)
+                return try await self.locks.tryAcquire(resource, mode: mode, options: options)
             } catch let error as LockError where error.code == .storeRefused || error.code == .storeCorrupted {
                 let refusal = Refusal(error: error, countsUntil: self.clock.now.after(GuardedTier.errorTTL))
                 self.refusal.withLock { $0 = refusal }
@@ -129,7 +134,7 @@ final class GuardedLocks: Sendable {
 
     /// Waits for a lock that another owner has, whatever the state of the breaker.
     ///
-    /// Call ``tryAcquire(_:options:by:)`` first, which shows within one timeout whether the service responds. A waiting
+    /// Call ``tryAcquire(_:mode:options:by:)`` first, which shows within one timeout whether the service responds. A waiting
     /// request would outlast an outage of seconds.
     ///
     /// - Throws: `LockError`, or `CancellationError`.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastSupport
+package import HoldfastSystem
 
 extension MemoryProfile: CustomStringConvertible {
     /// The profile as lines and tables for a terminal.

@@ -2,7 +2,7 @@
 
 import Holdfast
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 /// Says which line of the log each event of caches becomes.
 struct CacheEventLog: CacheObserver {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 /// Keeps claims as entries of any tier, in a namespace of their own.
 ///

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastSupport
+package import HoldfastSystem
 
 /// The bytes of a cache in its tier.
 package struct TierSizes: Sendable {

@@ -2,7 +2,7 @@
 
 import Holdfast
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import Synchronization
 
 /// The entry of a shared cache during a write-through: locks the key, begins its ``HoldOff``, and stores the change.

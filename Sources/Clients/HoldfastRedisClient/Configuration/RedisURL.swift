@@ -2,7 +2,7 @@
 
 import HoldfastConnection
 public import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 extension RedisConfiguration {
     /// Creates a configuration from a URL.

@@ -2,7 +2,6 @@
 
 #if Hummingbird
 public import Holdfast
-import HoldfastHTTP
 public import HoldfastWeb
 public import Hummingbird
 import Logging

@@ -2,7 +2,6 @@
 
 #if Hummingbird
 import Holdfast
-import HoldfastHTTP
 import HoldfastWeb
 public import Hummingbird
 

@@ -3,9 +3,8 @@
 #if Hummingbird
 public import HoldfastCache
 public import HoldfastCore
-public import HoldfastHTTP
-import HoldfastSupport
-import HoldfastWeb
+public import HoldfastWeb
+import HoldfastSystem
 public import Hummingbird
 import Logging
 

@@ -3,8 +3,7 @@
 #if Hummingbird
 public import Holdfast
 public import HoldfastCore
-public import HoldfastHTTP
-import HoldfastWeb
+public import HoldfastWeb
 public import Hummingbird
 
 /// Middleware that handles one request at a time for each lock name, in all processes that share the lock store.

@@ -3,7 +3,6 @@
 #if Hummingbird
 public import Holdfast
 import HoldfastCore
-import HoldfastHTTP
 import HoldfastWeb
 public import Hummingbird
 

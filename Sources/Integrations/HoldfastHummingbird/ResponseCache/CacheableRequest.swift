@@ -2,8 +2,8 @@
 
 #if Hummingbird
 import HTTPTypes
-import HoldfastHTTP
-import HoldfastSupport
+import HoldfastWeb
+import HoldfastSystem
 import Hummingbird
 import NIOCore
 

@@ -2,7 +2,7 @@
 
 #if Hummingbird
 import HTTPTypes
-import HoldfastHTTP
+import HoldfastWeb
 import Hummingbird
 
 /// The tag that all responses for one path have, whatever their query and their variant are.

@@ -2,7 +2,7 @@
 
 #if Hummingbird
 import HoldfastCache
-import HoldfastHTTP
+import HoldfastWeb
 
 /// Connects a load of the cache with the task of the request that started it.
 ///

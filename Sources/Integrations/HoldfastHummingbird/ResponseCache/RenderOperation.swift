@@ -4,7 +4,7 @@
 import HTTPTypes
 import HoldfastCache
 import HoldfastCore
-import HoldfastHTTP
+import HoldfastWeb
 import Hummingbird
 import NIOCore
 

@@ -3,7 +3,7 @@
 #if Hummingbird
 import Holdfast
 public import HoldfastCache
-@_exported public import HoldfastHTTP
+@_exported public import HoldfastWeb
 public import Hummingbird
 
 /// Middleware that stores responses, and calls the handler once for equal requests that arrive at the same time.

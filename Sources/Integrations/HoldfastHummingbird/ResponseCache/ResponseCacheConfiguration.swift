@@ -2,7 +2,7 @@
 
 #if Hummingbird
 public import HTTPTypes
-import HoldfastHTTP
+import HoldfastWeb
 public import Hummingbird
 
 #if canImport(FoundationEssentials)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Vapor
-import HoldfastSupport
+import HoldfastSystem
 public import HoldfastCache
 public import HoldfastCore
 public import Vapor

@@ -5,7 +5,6 @@ import HTTPTypes
 package import Holdfast
 import HoldfastCache
 import HoldfastCore
-import HoldfastHTTP
 
 /// Handles requests with the same `Idempotency-Key` only once, for the middleware of any framework.
 package struct Idempotency: Sendable {

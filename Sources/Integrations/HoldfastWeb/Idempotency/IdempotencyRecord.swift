@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird || Vapor
-import HoldfastSupport
+import HoldfastSystem
 import HTTPTypes
 import HoldfastCache
 import HoldfastCore

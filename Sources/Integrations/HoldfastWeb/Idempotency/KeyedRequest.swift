@@ -5,7 +5,6 @@ import HTTPTypes
 import Holdfast
 import HoldfastCache
 import HoldfastCore
-import HoldfastHTTP
 import Logging
 import NIOCore
 import Synchronization

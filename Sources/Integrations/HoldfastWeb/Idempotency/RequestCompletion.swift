@@ -5,7 +5,7 @@ import HTTPTypes
 package import Holdfast
 import HoldfastCache
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import Logging
 import Synchronization
 

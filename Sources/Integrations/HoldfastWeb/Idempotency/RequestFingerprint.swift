@@ -3,7 +3,6 @@
 #if Hummingbird || Vapor
 import HTTPTypes
 import HoldfastCore
-import HoldfastHTTP
 import NIOCore
 
 /// Distinguishes the requests that a client sends with the same key.

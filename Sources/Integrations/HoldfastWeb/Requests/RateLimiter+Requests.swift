@@ -4,7 +4,6 @@
 package import HTTPTypes
 package import Holdfast
 import HoldfastCore
-import HoldfastHTTP
 
 extension RateLimiter {
     /// Counts a request, and returns the headers for its response.

@@ -2,7 +2,6 @@
 
 #if Hummingbird || Vapor
 package import HTTPTypes
-import HoldfastHTTP
 
 /// The cause of a refused write of a session that was removed.
 ///

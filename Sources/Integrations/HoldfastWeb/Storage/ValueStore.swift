@@ -4,7 +4,6 @@
 import Holdfast
 package import HoldfastCache
 package import HoldfastCore
-import HoldfastHTTP
 
 /// Sessions, responses to idempotency keys and other values in a shared tier, or in its table.
 ///

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import Synchronization
 
 /// The one rule for errors of the store in work that no caller waits for, such as a schedule or an election.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import Synchronization
 
 /// What follows when another server takes over, or the server starts again.

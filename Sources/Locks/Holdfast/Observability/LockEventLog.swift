@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 /// Says which line of the log each event of locks and jobs becomes.
 struct LockEventLog: JobObserver {

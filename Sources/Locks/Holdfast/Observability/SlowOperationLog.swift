@@ -2,7 +2,6 @@
 
 import Dispatch
 import HoldfastCore
-import HoldfastSupport
 import HoldfastSystem
 import Synchronization
 

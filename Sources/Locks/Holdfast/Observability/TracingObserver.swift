@@ -2,7 +2,7 @@
 
 #if Tracing
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 public import Tracing
 
 /// Records lock events as spans of swift-distributed-tracing.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 /// What the clients of a process have exchanged with their servers, for all services of the process together.
 ///

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 /// Where locks and cache reads have spent their time, by group and step.
 ///

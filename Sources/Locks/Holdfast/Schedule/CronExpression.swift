@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 /// The times that a line of a crontab names: `minute hour day month weekday`.
 ///

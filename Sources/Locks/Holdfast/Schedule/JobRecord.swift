@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 /// What the store knows of a schedule, as a pure value: what is intended, and what has happened.
 ///

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastSupport
+import HoldfastSystem
 
 /// A time zone whose clocks change on the same days each year, as POSIX writes it: `CET-1CEST,M3.5.0,M10.5.0/3`.
 struct PosixTimeZone: Sendable, Hashable {

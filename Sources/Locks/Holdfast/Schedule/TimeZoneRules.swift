@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
-import HoldfastSupport
 import HoldfastSystem
 
 /// How far the clocks of a time zone differ from UTC, from the system's time zone database (RFC 8536).

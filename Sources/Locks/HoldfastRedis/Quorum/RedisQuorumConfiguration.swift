@@ -2,7 +2,7 @@
 
 public import HoldfastCore
 public import HoldfastRedisClient
-import HoldfastSupport
+import HoldfastSystem
 
 /// The addresses and options of several independent Redis masters, a majority of which decides (Redlock).
 public struct RedisQuorumConfiguration: Sendable, Hashable {

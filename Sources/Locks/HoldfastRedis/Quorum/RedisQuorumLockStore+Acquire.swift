@@ -2,7 +2,7 @@
 
 public import HoldfastCore
 import HoldfastRedisClient
-import HoldfastSupport
+import HoldfastSystem
 import NIOCore
 import Synchronization
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 /// The mapping between resources and the paths of their lock nodes.
 ///

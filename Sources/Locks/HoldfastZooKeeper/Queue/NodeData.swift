@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import Synchronization
 
 #if canImport(FoundationEssentials)

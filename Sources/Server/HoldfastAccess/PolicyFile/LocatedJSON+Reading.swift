@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastSupport
+import HoldfastSystem
 
 extension LocatedJSON {
     private static var rules: JSONRules {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastSupport
+import HoldfastSystem
 
 /// A JSON value that knows its line, for messages about a file that people write.
 struct LocatedJSON: Sendable {

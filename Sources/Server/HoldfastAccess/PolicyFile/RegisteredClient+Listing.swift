@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastSupport
+package import HoldfastSystem
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials

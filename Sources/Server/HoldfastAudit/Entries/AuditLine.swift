@@ -2,7 +2,7 @@
 
 import Crypto
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials

@@ -3,7 +3,7 @@
 #if Hummingbird
 import HoldfastAccess
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import Hummingbird
 import NIOCore
 import ServiceLifecycle

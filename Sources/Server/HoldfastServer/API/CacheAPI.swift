@@ -5,8 +5,8 @@ import HoldfastAccess
 public import HoldfastAudit
 public import HoldfastCache
 import HoldfastCore
-package import HoldfastOperators
-import HoldfastSupport
+package import HoldfastViews
+import HoldfastSystem
 public import Hummingbird
 
 /// Shared caches for operators, over HTTP: figures, keys and values, removal and invalidation, and profiles.

@@ -4,7 +4,7 @@
 import Holdfast
 import HoldfastAccess
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 /// The wait of a stream for its lock in the queue of the store, in steps between which the stream can write.
 struct HoldWait: Sendable {

@@ -5,7 +5,7 @@ import Holdfast
 import HoldfastAccess
 import HoldfastAudit
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastViews
 import Hummingbird
 

@@ -5,8 +5,8 @@ public import Holdfast
 import HoldfastAccess
 public import HoldfastAudit
 import HoldfastCore
-import HoldfastHTTP
-import HoldfastSupport
+import HoldfastWeb
+import HoldfastSystem
 import HoldfastViews
 public import Hummingbird
 import NIOCore

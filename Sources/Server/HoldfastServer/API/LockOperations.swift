@@ -3,7 +3,7 @@
 import Holdfast
 import HoldfastAccess
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import Synchronization
 
 /// What clients do with locks over the API: a request in, an answer out.

@@ -2,7 +2,7 @@
 
 import HoldfastAccess
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 /// The members of a JSON object in a request, which are read by name.
 ///

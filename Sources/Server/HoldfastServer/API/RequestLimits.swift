@@ -5,7 +5,7 @@ public import Holdfast
 import HoldfastAccess
 import HoldfastCache
 public import HoldfastCore
-import HoldfastHTTP
+import HoldfastWeb
 import Hummingbird
 import Synchronization
 

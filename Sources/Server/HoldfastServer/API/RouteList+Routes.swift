@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird
-import HoldfastSupport
+import HoldfastSystem
 import Hummingbird
 import NIOCore
 

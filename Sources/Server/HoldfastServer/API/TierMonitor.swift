@@ -2,7 +2,7 @@
 
 #if Hummingbird
 import HoldfastCache
-package import HoldfastOperators
+package import HoldfastViews
 package import Metrics
 
 /// Keeps the gauges of a tier's memory, and frees that of invalidated caches.

@@ -4,7 +4,7 @@
 import HoldfastAccess
 public import HoldfastAudit
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 public import Hummingbird
 
 #if canImport(FoundationEssentials)

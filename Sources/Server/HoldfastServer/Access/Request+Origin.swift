@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird
-import HoldfastHTTP
+import HoldfastWeb
 import Hummingbird
 
 /// What the headers of a request say about where it comes from.

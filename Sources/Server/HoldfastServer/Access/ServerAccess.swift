@@ -3,7 +3,7 @@
 #if Hummingbird
 public import HoldfastAccess
 import HoldfastCore
-import HoldfastHTTP
+import HoldfastWeb
 import Hummingbird
 import NIOCore
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird
-import HoldfastHTTP
+import HoldfastWeb
 import Hummingbird
 import HummingbirdCore
 public import NIOCore

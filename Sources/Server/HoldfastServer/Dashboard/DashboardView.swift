@@ -5,7 +5,6 @@ import Holdfast
 import HoldfastAlerts
 import HoldfastCache
 import HoldfastCore
-import HoldfastSupport
 import HoldfastSystem
 import HoldfastViews
 

@@ -2,7 +2,7 @@
 
 #if Hummingbird
 import HoldfastAccess
-import HoldfastSupport
+import HoldfastSystem
 import Hummingbird
 import NIOCore
 import ServiceLifecycle

@@ -5,7 +5,7 @@ import Holdfast
 import HoldfastAccess
 import HoldfastCache
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import Hummingbird
 
 extension LockDashboard {

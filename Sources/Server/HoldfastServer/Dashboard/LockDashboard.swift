@@ -6,11 +6,9 @@ import HoldfastAccess
 public import HoldfastAlerts
 public import HoldfastCache
 import HoldfastCore
-import HoldfastHTTP
-package import HoldfastOperators
-import HoldfastSupport
+import HoldfastWeb
+package import HoldfastViews
 import HoldfastSystem
-import HoldfastViews
 public import Hummingbird
 import NIOCore
 import Synchronization

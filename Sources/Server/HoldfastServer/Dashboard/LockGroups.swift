@@ -2,7 +2,7 @@
 
 #if Hummingbird
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastViews
 
 /// The locks below a prefix, grouped by the part of their names up to the next slash or colon.

@@ -3,7 +3,7 @@
 #if Hummingbird
 import Holdfast
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastViews
 
 /// The state of a store now and in the last hour, in a ring of fixed size.

@@ -3,7 +3,6 @@
 #if Hummingbird
 import Holdfast
 import HoldfastCore
-import HoldfastSupport
 import HoldfastSystem
 import HoldfastViews
 import Synchronization

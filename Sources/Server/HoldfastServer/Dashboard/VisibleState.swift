@@ -6,9 +6,8 @@ import HoldfastAccess
 import HoldfastAlerts
 import HoldfastCache
 import HoldfastCore
-import HoldfastOperators
-import HoldfastSupport
 import HoldfastViews
+import HoldfastSystem
 
 /// The part of a read of the store that one client may see.
 ///

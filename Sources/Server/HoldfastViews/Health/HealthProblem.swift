@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastAlerts
-package import HoldfastSupport
+package import HoldfastSystem
 
 /// Something that keeps a verdict from being "well".
 package struct HealthProblem: Sendable, Hashable {

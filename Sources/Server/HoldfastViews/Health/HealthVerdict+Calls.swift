@@ -3,7 +3,7 @@
 import Holdfast
 import HoldfastCache
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 /// The symptoms: calls that fail or hang, whatever the cause, and also of kinds that only a later version has.
 ///

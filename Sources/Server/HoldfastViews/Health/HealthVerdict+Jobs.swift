@@ -2,7 +2,7 @@
 
 import Holdfast
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 /// The problems of scheduled jobs; a job has one, with the step that has to come first.
 extension HealthVerdict {

@@ -3,7 +3,7 @@
 import Holdfast
 import HoldfastCache
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 /// The problems of locks: one for each lock, whatever the store and the processes say of it.
 extension HealthVerdict {

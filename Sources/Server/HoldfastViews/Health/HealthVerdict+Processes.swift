@@ -2,8 +2,7 @@
 
 import Holdfast
 import HoldfastCache
-import HoldfastOperators
-import HoldfastSupport
+import HoldfastSystem
 
 /// The part of the verdict that comes from the tier, and from what processes report through it.
 extension HealthVerdict {

@@ -4,8 +4,7 @@ import Holdfast
 import HoldfastAlerts
 import HoldfastCache
 import HoldfastCore
-import HoldfastOperators
-package import HoldfastSupport
+package import HoldfastSystem
 
 /// The one verdict on health, which the page, `holdfast top`, `holdfast doctor` and the metrics show.
 ///

@@ -4,8 +4,7 @@ package import Holdfast
 package import HoldfastAlerts
 package import HoldfastCache
 package import HoldfastCore
-package import HoldfastOperators
-package import HoldfastSupport
+package import HoldfastSystem
 
 /// The result of a look at one part.
 package enum Observed<Value: Sendable>: Sendable {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Holdfast
-import HoldfastSupport
+import HoldfastSystem
 
 /// What the verdict has found in some calls of one process.
 struct Symptom {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Holdfast
-import HoldfastSupport
+import HoldfastSystem
 
 /// A part that is read once for all viewers, and for a fifth of the time at most.
 package struct WatchedPart<Value: Sendable>: Sendable {

@@ -4,7 +4,7 @@ package import ArgumentParser
 package import HoldfastAudit
 import HoldfastConsole
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 #if canImport(FoundationEssentials)
 package import FoundationEssentials

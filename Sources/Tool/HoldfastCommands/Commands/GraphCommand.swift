@@ -4,7 +4,7 @@ package import ArgumentParser
 import Holdfast
 import HoldfastConsole
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastViews
 
 /// `holdfast graph`.

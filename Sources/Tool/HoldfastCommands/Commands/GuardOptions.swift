@@ -4,7 +4,7 @@ package import ArgumentParser
 package import Holdfast
 import HoldfastConsole
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastViews
 
 /// The options of `holdfast run` and `holdfast elect`, and the command to run.

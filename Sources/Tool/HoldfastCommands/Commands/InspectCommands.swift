@@ -5,7 +5,6 @@ import Holdfast
 import HoldfastAudit
 import HoldfastConsole
 import HoldfastCore
-import HoldfastSupport
 import HoldfastSystem
 import HoldfastViews
 

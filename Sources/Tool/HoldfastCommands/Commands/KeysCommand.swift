@@ -5,7 +5,7 @@ import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
 import HoldfastEncryption
-import HoldfastSupport
+import HoldfastSystem
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials

@@ -4,7 +4,7 @@ package import ArgumentParser
 package import Holdfast
 package import HoldfastConsole
 package import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 /// The options of a lock request.
 package struct LockArguments: ParsableArguments {

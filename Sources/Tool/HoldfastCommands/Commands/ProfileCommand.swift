@@ -3,8 +3,8 @@
 package import ArgumentParser
 import HoldfastCache
 import HoldfastConsole
-import HoldfastOperators
-import HoldfastSupport
+import HoldfastSystem
+import HoldfastViews
 
 /// `holdfast profile`.
 package struct ProfileCommand: AsyncParsableCommand {

@@ -4,7 +4,6 @@ package import ArgumentParser
 import Holdfast
 import HoldfastConsole
 import HoldfastCore
-import HoldfastSupport
 import HoldfastSystem
 
 #if canImport(FoundationEssentials)

@@ -4,7 +4,7 @@ package import ArgumentParser
 import HoldfastAccess
 import HoldfastConsole
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials

@@ -5,8 +5,6 @@ import Holdfast
 import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
-import HoldfastOperators
-import HoldfastSupport
 import HoldfastSystem
 import HoldfastViews
 

@@ -2,7 +2,7 @@
 
 import Holdfast
 import HoldfastCache
-import HoldfastSupport
+import HoldfastSystem
 
 /// A dashboard for Grafana with the metrics of locks and caches.
 package enum GrafanaDashboard {

@@ -3,7 +3,7 @@
 package import Holdfast
 import HoldfastConsole
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 /// Reports deadlocks on stderr, for `--deadlocks report`.
 package struct DeadlockNotes: LockObserver {

@@ -2,7 +2,7 @@
 
 import HoldfastConsole
 package import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 /// The times at which a command gets TERM and KILL when its lock is lost.
 ///

@@ -3,7 +3,6 @@
 package import Holdfast
 package import HoldfastConsole
 import HoldfastCore
-import HoldfastSupport
 import HoldfastSystem
 import Synchronization
 

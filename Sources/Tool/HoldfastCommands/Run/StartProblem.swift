@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastConsole
-import HoldfastSupport
 import HoldfastSystem
 
 /// Explains why a command could not be started.

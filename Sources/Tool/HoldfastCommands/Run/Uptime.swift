@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastSupport
 import HoldfastSystem
 
 /// Times on the clock of `/proc/uptime`, which scripts can read.

@@ -7,7 +7,6 @@ import HoldfastKit
 import HoldfastPostgresCache
 import HoldfastPostgresClient
 package import HoldfastRedisCache
-import HoldfastSupport
 import HoldfastSystem
 
 /// The parts of a shared cache: the tier that keeps the entries, and the bus that notifies other processes.

@@ -6,7 +6,7 @@ import HoldfastHazelcast
 import HoldfastKit
 import HoldfastMemcached
 import HoldfastNATS
-import HoldfastSupport
+import HoldfastSystem
 
 /// The URL of servers that keep entries of caches and no locks.
 ///

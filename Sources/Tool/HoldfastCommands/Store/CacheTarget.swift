@@ -5,8 +5,8 @@ import Holdfast
 package import HoldfastCache
 import HoldfastConsole
 import HoldfastKit
-import HoldfastOperators
-import HoldfastSupport
+import HoldfastSystem
+import HoldfastViews
 
 /// The options that select the cache.
 package struct CacheTarget: ParsableArguments {

@@ -3,9 +3,9 @@
 import ArgumentParser
 import HoldfastCache
 import HoldfastConsole
-import HoldfastOperators
 import HoldfastRedisCache
-import HoldfastSupport
+import HoldfastSystem
+import HoldfastViews
 
 /// The options that repeat the settings of the services of a cache, and their comparison with its entries.
 struct EntryOptions: ParsableArguments {

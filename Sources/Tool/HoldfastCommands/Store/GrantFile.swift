@@ -3,7 +3,6 @@
 import Holdfast
 import HoldfastConsole
 import HoldfastCore
-import HoldfastSupport
 import HoldfastSystem
 
 /// A file with a grant, which several runs of a script may name at the same time.

@@ -3,7 +3,7 @@
 package import ArgumentParser
 package import HoldfastConsole
 package import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials

@@ -9,7 +9,6 @@ import HoldfastPostgresClient
 import HoldfastRedis
 import HoldfastSQLiteClient
 import HoldfastSQLiteLocks
-import HoldfastSupport
 import HoldfastSystem
 import HoldfastZooKeeper
 

@@ -4,8 +4,8 @@ package import Holdfast
 package import HoldfastCache
 package import HoldfastConsole
 import HoldfastKit
-package import HoldfastOperators
-import HoldfastSupport
+import HoldfastSystem
+package import HoldfastViews
 
 /// The shared caches, which are in the store of the locks unless there is a second URL.
 extension StoreOptions {

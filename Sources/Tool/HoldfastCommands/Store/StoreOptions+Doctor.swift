@@ -2,10 +2,10 @@
 
 import HoldfastCache
 import HoldfastCore
-import HoldfastOperators
 import HoldfastRedis
 import HoldfastRedisCache
 package import HoldfastStoreCommands
+import HoldfastViews
 
 extension StoreOptions {
     /// Lets a doctor examine the locks and the caches of the URL.

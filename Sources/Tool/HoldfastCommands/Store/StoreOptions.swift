@@ -5,7 +5,7 @@ package import Holdfast
 package import HoldfastConsole
 package import HoldfastCore
 import HoldfastKit
-import HoldfastSupport
+import HoldfastSystem
 
 /// The options that select the store.
 package struct StoreOptions: StoreSource {

@@ -4,7 +4,7 @@ import HoldfastCore
 package import HoldfastKit
 package import HoldfastPostgresClient
 import HoldfastRedis
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastZooKeeper
 
 /// The URL of a store, as a user writes it.

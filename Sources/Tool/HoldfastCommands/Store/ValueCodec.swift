@@ -3,7 +3,7 @@
 import ArgumentParser
 import HoldfastCache
 import HoldfastCodec
-import HoldfastOperators
+import HoldfastViews
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastConsole
-import HoldfastSupport
+import HoldfastSystem
 
 /// The input of `holdfast cache warm`: a JSON object on each line, or a list of objects.
 final class WarmInput {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCache
-import HoldfastSupport
+import HoldfastSystem
 
 /// A line of the input of `holdfast cache warm`: `{"key":…,"value":…,"ttl":"5m","tags":[…]}`.
 package enum WarmLine {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
-import HoldfastOperators
-import HoldfastSupport
+import HoldfastSystem
+import HoldfastViews
 
 /// The caches of a tier as rows and sentences for a terminal.
 enum CacheTables {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastSupport
+import HoldfastSystem
 
 /// A table that fits into the width of a terminal.
 ///

@@ -3,8 +3,6 @@
 import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
-import HoldfastOperators
-import HoldfastSupport
 import HoldfastSystem
 import HoldfastViews
 

@@ -4,8 +4,7 @@ import Holdfast
 import HoldfastCache
 package import HoldfastConsole
 import HoldfastCore
-import HoldfastOperators
-package import HoldfastSupport
+package import HoldfastSystem
 import HoldfastViews
 
 /// Draws the page of `holdfast top`.

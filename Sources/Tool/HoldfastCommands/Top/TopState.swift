@@ -4,7 +4,6 @@ package import Holdfast
 import HoldfastCache
 package import HoldfastConsole
 package import HoldfastCore
-package import HoldfastOperators
 package import HoldfastViews
 
 /// What `holdfast top` shows, and how keys and reads of the store change it.

@@ -5,8 +5,8 @@ package import HoldfastCache
 import HoldfastCodec
 import HoldfastCompression
 import HoldfastConsole
-package import HoldfastOperators
-package import HoldfastSupport
+package import HoldfastSystem
+package import HoldfastViews
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials

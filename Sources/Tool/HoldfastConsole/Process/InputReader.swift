@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastSupport
 import HoldfastSystem
 
 /// Reads a file or stdin without blocking a thread while no input arrives.

@@ -6,7 +6,6 @@ import HoldfastAccess
 package import HoldfastAudit
 import HoldfastCache
 import HoldfastCore
-import HoldfastSupport
 import HoldfastSystem
 import HoldfastTerminal
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
-package import HoldfastSupport
+package import HoldfastSystem
 package import HoldfastTerminal
 
 extension OutputFormat: ExpressibleByArgument {}

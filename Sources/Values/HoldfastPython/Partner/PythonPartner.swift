@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastPickle
+import HoldfastCodec
 
 /// How a Python cache library stores its entries in Redis, so that Swift programs can share them.
 ///

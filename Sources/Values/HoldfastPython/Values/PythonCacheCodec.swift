@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCache
-import HoldfastMessagePack
-import HoldfastPickle
+import HoldfastCodec
 
 /// A codec for the values that a cache shares with Python programs by a ``PythonCacheTier``.
 ///

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastCodec
 import HoldfastCompression
-import HoldfastPickle
 
 #if canImport(FoundationEssentials)
 import FoundationEssentials

@@ -2,7 +2,7 @@
 
 import Foundation
 import HoldfastCache
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastTestSupport
 import Testing
 

@@ -3,7 +3,7 @@
 import CommandTestSupport
 import Foundation
 import HoldfastCore
-import HoldfastSQLite
+import HoldfastSQLiteLocks
 import HoldfastTestSupport
 import HoldfastTesting
 import Testing

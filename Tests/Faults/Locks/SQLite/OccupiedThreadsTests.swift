@@ -4,7 +4,7 @@ import CommandTestSupport
 import Foundation
 import Holdfast
 import HoldfastCore
-import HoldfastSQLite
+import HoldfastSQLiteLocks
 import HoldfastTestSupport
 import HoldfastTesting
 import Synchronization

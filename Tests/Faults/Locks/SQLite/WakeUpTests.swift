@@ -2,7 +2,7 @@
 
 import CommandTestSupport
 import HoldfastCore
-import HoldfastSQLite
+import HoldfastSQLiteLocks
 import HoldfastSystem
 import HoldfastTestSupport
 import Testing

@@ -7,7 +7,7 @@ import HoldfastCache
 import HoldfastCore
 import HoldfastPostgres
 import HoldfastRedis
-import HoldfastSQLite
+import HoldfastSQLiteLocks
 import HoldfastTestSupport
 import HoldfastTesting
 import HoldfastZooKeeper

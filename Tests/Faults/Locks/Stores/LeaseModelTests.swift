@@ -3,7 +3,7 @@
 import HoldfastCore
 import HoldfastPostgres
 import HoldfastRedis
-import HoldfastSQLite
+import HoldfastSQLiteLocks
 import HoldfastTestSupport
 import HoldfastTesting
 import HoldfastZooKeeper

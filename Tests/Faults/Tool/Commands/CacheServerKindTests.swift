@@ -4,7 +4,6 @@ import CommandTestSupport
 import HoldfastCache
 import HoldfastCommands
 import HoldfastRedisCache
-import HoldfastSupport
 import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting

@@ -9,7 +9,7 @@ import HoldfastPostgres
 import HoldfastPostgresCache
 import HoldfastRedis
 import HoldfastRedisCache
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting
 import PostgresTestSupport

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastOperators
 import HoldfastTestSupport
+import HoldfastViews
 import Testing
 
 @testable import HoldfastCache

@@ -3,10 +3,10 @@
 import CommandTestSupport
 import HoldfastCache
 import HoldfastCommands
-import HoldfastOperators
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting
+import HoldfastViews
 import PostgresTestSupport
 import Testing
 import TierTestSupport

@@ -4,7 +4,8 @@ import Foundation
 import GRDB
 import Holdfast
 import HoldfastCore
-import HoldfastSQLite
+import HoldfastGRDB
+import HoldfastSQLiteLocks
 import HoldfastTestSupport
 import HoldfastTesting
 import Testing

@@ -4,7 +4,7 @@ import Foundation
 import GRDB
 import Holdfast
 import HoldfastCore
-import HoldfastSQLite
+import HoldfastSQLiteLocks
 import HoldfastSystem
 import HoldfastTestSupport
 import Testing

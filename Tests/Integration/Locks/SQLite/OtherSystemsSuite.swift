@@ -2,8 +2,8 @@
 
 import Foundation
 import HoldfastCore
-import HoldfastSQLite
 import HoldfastSQLiteClient
+import HoldfastSQLiteLocks
 import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting

@@ -2,7 +2,7 @@
 
 import Foundation
 import HoldfastCore
-import HoldfastSQLite
+import HoldfastSQLiteLocks
 import HoldfastTestSupport
 import Testing
 

@@ -3,7 +3,7 @@
 import Foundation
 import GRDB
 import HoldfastCore
-import HoldfastSQLite
+import HoldfastSQLiteLocks
 import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting

@@ -2,7 +2,7 @@
 
 import GRDB
 import HoldfastCore
-import HoldfastSQLite
+import HoldfastSQLiteLocks
 import HoldfastTestSupport
 import Testing
 

@@ -5,7 +5,7 @@ import Holdfast
 import HoldfastCore
 import HoldfastPostgres
 import HoldfastRedis
-import HoldfastSQLite
+import HoldfastSQLiteLocks
 import HoldfastZooKeeper
 import Testing
 

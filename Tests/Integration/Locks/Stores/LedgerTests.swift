@@ -4,7 +4,7 @@ import Holdfast
 import HoldfastCore
 import HoldfastPostgres
 import HoldfastRedis
-import HoldfastSQLite
+import HoldfastSQLiteLocks
 import HoldfastTestSupport
 import HoldfastTesting
 import HoldfastViews

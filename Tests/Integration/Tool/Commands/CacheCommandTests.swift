@@ -5,7 +5,6 @@ import HoldfastCache
 import HoldfastCommands
 import HoldfastCore
 import HoldfastRedisCache
-import HoldfastSupport
 import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting

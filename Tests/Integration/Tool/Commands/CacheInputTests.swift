@@ -5,7 +5,7 @@ import Foundation
 import HoldfastCache
 import HoldfastCommands
 import HoldfastRedisCache
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting
 import Testing

@@ -4,7 +4,7 @@
 import Foundation
 import HTTPTypes
 import HoldfastCache
-import HoldfastHTTP
+import HoldfastWeb
 import NIOCore
 import Testing
 

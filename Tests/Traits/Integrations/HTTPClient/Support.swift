@@ -4,7 +4,7 @@
 import AsyncHTTPClient
 import Foundation
 import HoldfastCache
-import HoldfastHTTP
+import HoldfastWeb
 import HoldfastHTTPClient
 import HoldfastTestSupport
 import HoldfastTesting

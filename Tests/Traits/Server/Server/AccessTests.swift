@@ -4,7 +4,7 @@
 import Foundation
 import HoldfastAccess
 import HoldfastAudit
-import HoldfastHTTP
+import HoldfastWeb
 import HoldfastTestSupport
 import HoldfastTesting
 import Hummingbird

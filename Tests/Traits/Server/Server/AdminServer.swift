@@ -5,7 +5,7 @@ import Foundation
 import HoldfastAccess
 import HoldfastAudit
 import HoldfastHummingbird
-import HoldfastOperators
+import HoldfastViews
 import HoldfastTestSupport
 import HoldfastTesting
 import Hummingbird

@@ -3,7 +3,7 @@
 #if Hummingbird
 import Holdfast
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import Testing
 
 @testable import HoldfastServer

@@ -4,11 +4,9 @@
 import Holdfast
 import HoldfastAccess
 import HoldfastCache
-import HoldfastCache
 import HoldfastCore
-import HoldfastOperators
-import HoldfastSupport
 import HoldfastViews
+import HoldfastSystem
 import Hummingbird
 import NIOCore
 import Testing

@@ -8,9 +8,9 @@ import HoldfastCompression
 import HoldfastConsole
 import HoldfastCore
 import HoldfastEncryption
-import HoldfastOperators
+import HoldfastViews
 import HoldfastRedisCache
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting
 import SwiftProtobuf

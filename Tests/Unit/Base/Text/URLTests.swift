@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
-import HoldfastMemcachedClient
+import HoldfastMemcached
 import HoldfastRedis
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastZooKeeper
 import Testing
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastMemcachedClient
+import HoldfastMemcached
+import HoldfastTestSupport
 import HoldfastTesting
 import NIOCore
 import Synchronization

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastTestSupport
 import HoldfastTesting
 import NIOCore
 import Testing
 
 @testable import HoldfastMemcached
-@testable import HoldfastMemcachedClient
 
 /// Loads, refreshes and removals of one key by several clients, one command at a time, on a server that evicts items and
 /// restarts.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
-import HoldfastMemcachedClient
+import HoldfastMemcached
 import Testing
 
 @Suite struct MemcachedURLTests {

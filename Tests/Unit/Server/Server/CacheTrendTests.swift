@@ -2,10 +2,9 @@
 
 import Foundation
 import HoldfastCache
-import HoldfastViews
 import Testing
 
-@testable import HoldfastOperators
+@testable import HoldfastViews
 
 /// The calls of one cache in 5 s.
 private typealias Traffic = [CacheFigures.Name: Int64]

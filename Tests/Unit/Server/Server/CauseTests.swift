@@ -3,7 +3,6 @@
 import Foundation
 import HoldfastAlerts
 import HoldfastCore
-import HoldfastOperators
 import HoldfastTestSupport
 import HoldfastTesting
 import HoldfastViews

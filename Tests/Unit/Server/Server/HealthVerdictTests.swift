@@ -4,8 +4,7 @@ import Foundation
 import HoldfastAlerts
 import HoldfastCache
 import HoldfastCore
-import HoldfastOperators
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting
 import HoldfastViews

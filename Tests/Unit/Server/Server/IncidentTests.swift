@@ -4,7 +4,6 @@ import Foundation
 import HoldfastAlerts
 import HoldfastCache
 import HoldfastCore
-import HoldfastOperators
 import HoldfastTestSupport
 import HoldfastTesting
 import HoldfastViews

@@ -4,7 +4,7 @@ import Foundation
 import Holdfast
 import HoldfastAccess
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import Synchronization
 import Testing
 

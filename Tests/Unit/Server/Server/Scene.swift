@@ -5,7 +5,6 @@ import Holdfast
 import HoldfastAlerts
 import HoldfastCache
 import HoldfastCore
-import HoldfastOperators
 import HoldfastTestSupport
 import HoldfastTesting
 import HoldfastViews

@@ -5,7 +5,6 @@ import HoldfastCommands
 import HoldfastConsole
 import HoldfastCore
 import HoldfastKit
-import HoldfastSupport
 import HoldfastSystem
 import HoldfastTestSupport
 import Testing

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import CommandTestSupport
-import HoldfastBench
 import HoldfastCache
 import HoldfastCommands
 import HoldfastConsole

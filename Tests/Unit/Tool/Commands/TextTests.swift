@@ -3,7 +3,7 @@
 import CommandTestSupport
 import HoldfastCommands
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastTestSupport
 import Testing
 

@@ -5,7 +5,7 @@ import Holdfast
 import HoldfastCommands
 import HoldfastConsole
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastViews
 import Testing

@@ -2,7 +2,7 @@
 
 import Holdfast
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import Synchronization
 
 // Reads that must not miss a change in the journal of any process; `KeyHolds.swift` has the rule of the locks.

@@ -2,7 +2,7 @@
 
 import Holdfast
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import Synchronization
 
 /// The write lock of a key, which a process keeps while its journal is ahead of the source.

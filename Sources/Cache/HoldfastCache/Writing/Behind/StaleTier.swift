@@ -2,7 +2,7 @@
 
 import Holdfast
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import Synchronization
 
 // A tier that has missed a journalled change.
@@ -29,7 +29,9 @@ extension WriteBehind {
         for batch in Array(self.state.withLock { $0.staleKeys }).batches {
             let isRemoved: Void? = try? await self.entryLocks.withLock(for: Array(batch)) {
                 let keys = self.state.withLock { $0.staleKeys.intersection(batch) }
-                try await change.remove(keys.map(cache.box).filter { $0.name.utf8.count <= CacheLimits.maximumKey })
+                try await change.remove(
+                    keys.map { cache.box($0) }.filter { $0.name.utf8.count <= CacheLimits.maximumKey }
+                )
                 self.state.withLock { $0.staleKeys.subtract(keys) }
             }
             if isRemoved == nil { break }
@@ -40,7 +42,9 @@ extension WriteBehind {
 
     /// Takes the lock if there are stale entries, and releases it otherwise.
     private func updateStaleTierLock() async {
-        guard let cache = self.cache, let locks = cache.service.locks else { return }
+        guard let cache = self.cache, let locks = cache.writeLocks(for: cache.options, isRequired: false) else {
+            return
+        }
         do {
             try await self.staleTierTurn.withLock(for: [0]) {
                 let isNeeded = self.state.withLock { !$0.staleKeys.isEmpty }
@@ -48,10 +52,9 @@ extension WriteBehind {
                 await self.state.withLock { $0.staleTierLease.take() }?.release()
                 // The next finalization tries again.
                 guard isNeeded, locks.outage == nil else { return }
-                var options = Self.lockOptions(in: cache)
-                options.mode = .shared
-                let lease = try await HeldLocks.outside { [options] in
-                    try await locks.tryAcquire(Resource(staleTierOf: self.name), options: options)
+                let lease = try await HeldLocks.outside {
+                    let resource = Resource(staleTierOf: self.name)
+                    return try await locks.tryAcquire(resource, mode: .shared, options: Self.lockOptions(in: cache))
                 }
                 self.state.withLock { $0.staleTierLease = lease }
             }
@@ -64,9 +67,12 @@ extension WriteBehind {
     ///
     /// - Throws: `CancellationError`.
     func isTierStale() async throws -> Bool {
-        guard self.state.withLock({ $0.staleKeys.isEmpty }) else { return true }
+        // Only the locks of the keys tell when the source has all changes.
+        guard let cache = self.cache, let locks = cache.writeLocks(for: cache.options, isRequired: false) else {
+            return false
+        }
         do {
-            return try await self.service.locks?.status(of: Resource(staleTierOf: self.name)).holders.isEmpty == false
+            return try await !locks.status(of: Resource(staleTierOf: self.name)).holders.isEmpty
         } catch is LockError {
             // The breaker reports the outage, in which no lock passes to another holder.
             return false

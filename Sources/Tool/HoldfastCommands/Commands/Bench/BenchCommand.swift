@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
-import HoldfastBench
 import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
 import HoldfastKit
-import HoldfastSupport
 import HoldfastSystem
 
 /// `holdfast bench`.

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import ArgumentParser
-package import HoldfastBench
 
 /// The workload that `--workload` selects.
 package enum BenchTask: Sendable, Hashable, ExpressibleByArgument {

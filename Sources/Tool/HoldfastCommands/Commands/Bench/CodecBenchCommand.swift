@@ -2,12 +2,10 @@
 
 package import ArgumentParser
 import Holdfast
-import HoldfastBench
 import HoldfastCache
 import HoldfastConsole
-import HoldfastOperators
-import HoldfastSupport
 import HoldfastSystem
+import HoldfastViews
 
 /// `holdfast bench codecs`.
 package struct CodecBenchCommand: AsyncParsableCommand {

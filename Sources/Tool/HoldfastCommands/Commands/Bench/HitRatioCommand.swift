@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
-import HoldfastBench
 import HoldfastCache
 import HoldfastConsole
-import HoldfastSupport
+import HoldfastSystem
 
 /// `holdfast bench hit-ratio`.
 package struct HitRatioCommand: AsyncParsableCommand {

@@ -2,11 +2,9 @@
 
 package import ArgumentParser
 import Holdfast
-import HoldfastBench
 import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
-import HoldfastSupport
 import HoldfastSystem
 
 /// The options of `holdfast bench --workload stampede`.

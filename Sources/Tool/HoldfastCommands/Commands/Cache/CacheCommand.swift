@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import ArgumentParser
-import HoldfastSupport
+import HoldfastSystem
 
 /// `holdfast cache`.
 package struct CacheCommand: AsyncParsableCommand {

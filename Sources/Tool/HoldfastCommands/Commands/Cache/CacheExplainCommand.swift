@@ -6,10 +6,9 @@ import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
 import HoldfastKit
-import HoldfastOperators
 import HoldfastRedis
 import HoldfastRedisCache
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastViews
 
 /// `holdfast cache explain`.

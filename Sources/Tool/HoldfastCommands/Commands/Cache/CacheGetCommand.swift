@@ -3,9 +3,8 @@
 package import ArgumentParser
 import HoldfastCache
 import HoldfastConsole
-import HoldfastOperators
-import HoldfastSupport
 import HoldfastSystem
+import HoldfastViews
 
 /// `holdfast cache get`.
 package struct CacheGetCommand: AsyncParsableCommand {

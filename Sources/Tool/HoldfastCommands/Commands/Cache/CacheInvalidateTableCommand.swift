@@ -5,7 +5,7 @@ import HoldfastAudit
 import HoldfastConsole
 import HoldfastPostgresCache
 import HoldfastPostgresClient
-import HoldfastSupport
+import HoldfastSystem
 
 /// `holdfast cache invalidate-table`.
 package struct CacheInvalidateTableCommand: AsyncParsableCommand {

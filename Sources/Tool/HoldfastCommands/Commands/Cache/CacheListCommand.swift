@@ -3,9 +3,9 @@
 package import ArgumentParser
 import HoldfastCache
 import HoldfastConsole
-import HoldfastOperators
 import HoldfastRedisCache
-import HoldfastSupport
+import HoldfastSystem
+import HoldfastViews
 
 /// `holdfast cache ls`.
 package struct CacheListCommand: AsyncParsableCommand {

@@ -4,7 +4,7 @@ package import ArgumentParser
 import HoldfastAudit
 import HoldfastCache
 import HoldfastConsole
-import HoldfastSupport
+import HoldfastSystem
 
 /// `holdfast cache set`.
 package struct CacheSetCommand: AsyncParsableCommand {

@@ -4,9 +4,9 @@ package import ArgumentParser
 import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
-import HoldfastOperators
 import HoldfastRedisCache
-import HoldfastSupport
+import HoldfastSystem
+import HoldfastViews
 
 /// `holdfast cache stats`.
 package struct CacheStatsCommand: AsyncParsableCommand {

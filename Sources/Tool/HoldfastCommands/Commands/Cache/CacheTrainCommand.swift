@@ -5,7 +5,7 @@ import HoldfastAudit
 import HoldfastCache
 import HoldfastCompression
 import HoldfastConsole
-import HoldfastSupport
+import HoldfastSystem
 
 /// `holdfast cache train`.
 package struct CacheTrainCommand: AsyncParsableCommand {

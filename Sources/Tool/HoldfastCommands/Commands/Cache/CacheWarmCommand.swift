@@ -4,9 +4,8 @@ package import ArgumentParser
 import HoldfastAudit
 import HoldfastCache
 import HoldfastConsole
-import HoldfastOperators
-import HoldfastSupport
 import HoldfastSystem
+import HoldfastViews
 import Synchronization
 
 /// `holdfast cache warm`.

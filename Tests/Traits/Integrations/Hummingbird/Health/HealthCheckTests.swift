@@ -5,7 +5,7 @@ import Foundation
 import Holdfast
 import HoldfastCache
 import HoldfastCore
-import HoldfastHTTP
+import HoldfastWeb
 import HoldfastHummingbird
 import HoldfastTestSupport
 import HoldfastTesting

@@ -4,7 +4,7 @@
 import Holdfast
 import HoldfastCache
 import HoldfastCore
-import HoldfastHTTP
+import HoldfastWeb
 import HoldfastHummingbird
 import HoldfastTestSupport
 import HoldfastTesting

@@ -3,7 +3,7 @@
 #if Hummingbird
 import Holdfast
 import HoldfastCore
-import HoldfastHTTP
+import HoldfastWeb
 import HoldfastHummingbird
 import HoldfastTestSupport
 import HoldfastTesting

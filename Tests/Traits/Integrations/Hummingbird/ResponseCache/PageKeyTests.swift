@@ -3,9 +3,9 @@
 #if Hummingbird
 import HTTPTypes
 import HoldfastCache
-import HoldfastHTTP
+import HoldfastWeb
 import HoldfastHummingbird
-import HoldfastSupport
+import HoldfastSystem
 import Hummingbird
 import HummingbirdTesting
 import Testing

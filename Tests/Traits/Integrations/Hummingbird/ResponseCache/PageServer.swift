@@ -4,8 +4,9 @@
 import Foundation
 import HTTPTypes
 import HoldfastCache
-import HoldfastHTTP
+import HoldfastWeb
 import HoldfastHummingbird
+import HoldfastTestSupport
 import HoldfastTesting
 import Hummingbird
 import HummingbirdTesting

@@ -3,7 +3,7 @@
 #if Hummingbird
 import HTTPTypes
 import HoldfastCache
-import HoldfastHTTP
+import HoldfastWeb
 import HoldfastHummingbird
 import HoldfastTestSupport
 import HoldfastTesting

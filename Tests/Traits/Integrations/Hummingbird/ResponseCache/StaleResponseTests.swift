@@ -5,7 +5,7 @@ import Foundation
 import HTTPTypes
 import Holdfast
 import HoldfastCache
-import HoldfastHTTP
+import HoldfastWeb
 import HoldfastHummingbird
 import HoldfastTestSupport
 import HoldfastTesting

@@ -3,10 +3,10 @@
 import Holdfast
 import HoldfastCache
 import HoldfastCore
-import HoldfastOperators
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting
+import HoldfastViews
 import Synchronization
 import Testing
 

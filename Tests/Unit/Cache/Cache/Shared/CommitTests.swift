@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import CacheTestSupport
 import Holdfast
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting
 import Testing
@@ -136,8 +137,9 @@ struct CommitTests {
     func operatorWithoutReply() throws {
         try simulateNodes(1) { shared, nodes in
             try await nodes[0].cache.set("old", for: "k")
-            let editor = TierEditor(try TierInspector(shared.tier, namespace: "test"), bus: shared.bus)
-            shared.tier.fault = .loseReplies
+            var tier = ForwardingTier(inner: shared.tier)
+            tier.afterRemoval = { throw CacheError(.tierUnavailable, "the reply is lost") }
+            let editor = TierEditor(try TierInspector(tier, namespace: "test"), bus: shared.bus)
             await #expect(throws: CacheError.self) { try await editor.remove(["k"]) }
             try await shared.clock.settle()
             #expect(nodes[0].cache.cached("k") == nil)

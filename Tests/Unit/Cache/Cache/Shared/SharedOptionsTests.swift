@@ -3,7 +3,7 @@
 import Holdfast
 import HoldfastCache
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting
 import Testing

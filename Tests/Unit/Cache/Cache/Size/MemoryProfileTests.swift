@@ -2,7 +2,7 @@
 
 import HoldfastCache
 import HoldfastCore
-import HoldfastSupport
+import HoldfastSystem
 import HoldfastTesting
 import Synchronization
 import Testing

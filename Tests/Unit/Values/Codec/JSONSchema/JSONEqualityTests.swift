@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import HoldfastJSONSchema
+@testable import HoldfastCodec
 
 /// Values that are compared across documents.
 @Suite struct JSONEqualityTests {

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import HoldfastJSONSchema
+@testable import HoldfastCodec
 
 /// The formats that are checked on request.
 @Suite struct JSONFormatTests {

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import HoldfastJSONSchema
+@testable import HoldfastCodec
 
 /// Regular expressions of ECMA 262.
 @Suite struct JSONPatternTests {

@@ -3,7 +3,7 @@
 import Foundation
 import Testing
 
-@testable import HoldfastJSONSchema
+@testable import HoldfastCodec
 
 /// What errors say about documents and schemas.
 @Suite struct JSONSchemaErrorTests {

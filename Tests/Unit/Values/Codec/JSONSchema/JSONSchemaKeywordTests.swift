@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import HoldfastJSONSchema
+@testable import HoldfastCodec
 
 /// What each keyword accepts and refuses.
 @Suite struct JSONSchemaKeywordTests {

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import HoldfastJSONSchema
+@testable import HoldfastCodec
 
 /// Schemas and documents that would take very long, or a deep stack, without limits.
 @Suite struct JSONSchemaLimitTests {

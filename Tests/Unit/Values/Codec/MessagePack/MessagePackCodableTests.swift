@@ -3,7 +3,7 @@
 import Foundation
 import Testing
 
-@testable import HoldfastMessagePack
+@testable import HoldfastCodec
 
 /// What types of a program do with encoders, beyond plain structures.
 @Suite struct MessagePackCodableTests {

@@ -3,7 +3,7 @@
 import Foundation
 import Testing
 
-@testable import HoldfastMessagePack
+@testable import HoldfastCodec
 
 /// What is refused, where, and with which words.
 @Suite struct MessagePackErrorTests {

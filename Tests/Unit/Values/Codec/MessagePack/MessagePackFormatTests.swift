@@ -3,7 +3,7 @@
 import Foundation
 import Testing
 
-@testable import HoldfastMessagePack
+@testable import HoldfastCodec
 
 /// The bytes of single values, and their limits.
 @Suite struct MessagePackFormatTests {

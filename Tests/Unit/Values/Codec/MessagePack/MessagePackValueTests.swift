@@ -3,7 +3,7 @@
 import Foundation
 import Testing
 
-@testable import HoldfastMessagePack
+@testable import HoldfastCodec
 
 /// Values of unknown type, and their text.
 @Suite struct MessagePackValueTests {

@@ -3,7 +3,7 @@
 import Foundation
 import Testing
 
-@testable import HoldfastPickle
+@testable import HoldfastCodec
 
 /// A value and its pickles as CPython 3.11 writes them with `pickle.dumps(value, protocol)`.
 struct GoldenPickle: CustomTestStringConvertible, Sendable {

@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import HoldfastPickle
+@testable import HoldfastCodec
 
 @Suite("Writing pickles")
 struct PickleWriterTests {

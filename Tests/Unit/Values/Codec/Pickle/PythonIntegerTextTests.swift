@@ -2,7 +2,7 @@
 
 import Testing
 
-@testable import HoldfastPickle
+@testable import HoldfastCodec
 
 @Suite("Integers as Python's cache libraries store them")
 struct PythonIntegerTextTests {

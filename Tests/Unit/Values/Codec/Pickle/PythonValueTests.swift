@@ -3,7 +3,7 @@
 import Foundation
 import Testing
 
-@testable import HoldfastPickle
+@testable import HoldfastCodec
 
 @Suite("Values of Python")
 struct PythonValueTests {
