@@ -17,12 +17,18 @@ struct ReplicaTests {
         var logins: [HTTPHeaders] = []
         for number in 0..<24 { logins.append(try await self.shop.logIn("a\(number)")) }
         let (receipts, isOver) = (Collector<String>(), Collector<Bool>())
+        let interrupted = Collector<String>()
         try await withThrowingDiscardingTaskGroup { group in
             for login in logins {
                 group.addTask {
                     while isOver.values.isEmpty {
                         let key = "\(UUID())"
-                        let receipt = try await self.shop.pay(as: login, key: key)
+                        let receipt: String
+                        do { receipt = try await self.shop.pay(as: login, key: key) } catch is Replicas.Interrupted {
+                            // The counts below show that it has booked nothing.
+                            interrupted.append(key)
+                            continue
+                        }
                         #expect(try await self.shop.pay(as: login, key: key) == receipt)
                         receipts.append(receipt)
                     }
@@ -36,7 +42,7 @@ struct ReplicaTests {
             }
         }
         let booked = try await self.shop.server.execute("SELECT upper(id::text) FROM payments")
-        print("\(receipts.values.count) keys, \(booked.count) payments, 9 kills")
+        print("\(receipts.values.count) keys, \(booked.count) payments, 9 kills, \(interrupted.values.count) refused")
         #expect(booked.count == receipts.values.count && booked.count >= logins.count)
         #expect(booked.allSatisfy { id in receipts.values.contains { $0.contains(id) } })
     }

@@ -77,6 +77,9 @@ final class Replicas: Sendable {
         return ["Cookie": String(cookie.prefix { $0 != ";" })]
     }
 
+    /// A replica was killed in the handler of a payment before its transaction, so that the key is refused for good.
+    struct Interrupted: Error {}
+
     /// Repeats a payment at one replica after another, and returns its receipt.
     func pay(as login: HTTPHeaders, key: String) async throws -> String {
         var headers = login
@@ -85,6 +88,7 @@ final class Replicas: Sendable {
         while true {
             let answer = await self.send(.POST, to: number, path: "products/\(Self.anvil)/payments", headers: headers)
             if let answer, answer.status == 200 { return answer.body }
+            if answer?.status == 409, answer?.body.contains("is unknown") == true { throw Interrupted() }
             number += 1
             try await Task.sleep(for: .milliseconds(700))
         }
