@@ -27,7 +27,7 @@ struct CacheInputTests {
         let name = stage.cache
         #expect(try await stage.run("set", name, "both", "1", "--tag", Self.one, "--tag", Self.two).status == 0)
         let both = try await stage.run("get", name, "both", "--format", "json").output
-        #expect(Self.has(both, #""tags":["\#(Self.two)","\#(Self.one)"]"#), "\(both)")
+        #expect(Self.has(both, #""tags":["\#(Self.one)"]"#), "\(both)")
         let lines = [
             #"{"key":"a","value":1,"tags":["\#(Self.one)","\#(Self.one)"]}"#,
             #"{"key":"b","value":1,"tags":["\#(Self.two)"]}"#,

@@ -68,6 +68,9 @@ extension Observations {
 
 @Suite("The verdict on health")
 struct HealthVerdictTests {
+    /// What a report says beside the number of calls that have just failed.
+    private static let failures = #""failures":{"age":0,"duration":0,"sinceSuccess":0,"isTransient":false}"#
+
     private typealias Change = @Sendable (inout Observations) throws -> Void
 
     /// What is observed while the condition of each alert holds.
@@ -84,7 +87,7 @@ struct HealthVerdictTests {
         "LockRequestsFail": { try $0.process(#""incidents":{"requestFailed":"stock"},"#) },
         "JobFailed": { $0.job(.timedOut, now: 5) },
         "JobNotRun": { $0.job(nil, now: 3601) },
-        "CacheLoadErrors": { try $0.process(cache: #""recent":{"succeeded":8,"failed":1},"#) },
+        "CacheLoadErrors": { try $0.process(cache: #""recent":{"succeeded":8,"failed":1,\#(Self.failures)},"#) },
         "CacheLoadsSlow": { try $0.process(figures: #""loads":20,"load_ms":12000"#) },
         "CacheHitRateFell": { try $0.process(figures: #""reads":2000,"misses":300"#) },
         "CacheMemoryFull": { try $0.process(figures: #""reads":2000,"evictions":501"#) },
@@ -139,7 +142,12 @@ struct HealthVerdictTests {
         let changes: [Change] = [
             { $0.tier { $0.servers = [TierMemory(used: 100, maximum: 100, evicts: true)] } },
             { _ in }, { $0.lock(held: 60, waited: 2) }, { $0.lock(held: 3, waited: 90) }, { $0.job(nil, now: 600) },
-            { try $0.process(cache: #""recent":{"succeeded":99,"failed":1},"#, figures: #""load_failures":500"#) },
+            {
+                try $0.process(
+                    cache: #""recent":{"succeeded":99,"failed":1,\#(Self.failures)},"#,
+                    figures: #""load_failures":500"#
+                )
+            },
         ]
         #expect(try changes.map { try Self.verdict($0).status } == changes.map { _ in .well })
     }
@@ -250,7 +258,7 @@ struct HealthVerdictTests {
     @Test func `a problem of the setup is critical, and a kind of call of a later version counts`() throws {
         let verdict = try Self.verdict {
             $0.findings = [Finding(name: "eviction", value: "allkeys-lru", severity: .problem)]
-            try $0.process(#""calls":{"new":{"succeeded":0,"failed":4}},"#)
+            try $0.process(#""calls":{"new":{"succeeded":0,"failed":4,\#(Self.failures)}},"#)
         }
         #expect(verdict.problems.map(\.kind) == [.storeUnsafe, .callsFail] && verdict.status == .critical)
     }
