@@ -18,12 +18,13 @@ MOST_ARGUMENTS = 5
 # LockOptions and CacheServiceConfiguration are the types for new ones.
 RELEASED = {
     "CacheService.swift": {"withCacheService"},
+    "DistributedSemaphore.swift": {"withPermit"},
     "HoldfastService+URL.swift": {"withHoldfast"},
+    "LockOptions.swift": {"replacing"},
     "LockRequest.swift": {"init"},
-    "LockService+MultiLock.swift": {"acquireAll", "tryWithLocks", "withLocks"},
+    "LockService+MultiLock.swift": {"tryWithLocks", "withLocks"},
     "LockService+Scoped.swift": {"tryWithLock", "withLock"},
-    "LockService+WithLease.swift": {"tryWithLease", "tryWithLeases", "withLease", "withLeases"},
-    "LockService.swift": {"acquire"},
+    "LockService.swift": {"acquire", "tryAcquire"},
     "Survey.swift": {"init"},
 }
 

@@ -65,7 +65,7 @@ struct Checks {
     }
 
     private func endsOfLocks() async throws {
-        try await self.locks[0].withLease("job") { _ in
+        try await self.locks[0].withLock("job") { _ in
             try self.expect(try await self.locks[1].tryWithLock("job") { _ in true }, is: nil, "a try of a held lock")
             let late = try? await self.locks[1].withLock("job", waitingAtMost: .milliseconds(50)) { _ in true }
             try self.expect(late, is: nil, "a wait for a held lock")

@@ -24,7 +24,7 @@
 /// The macro takes the lock service from the property `locks` of the type, or from a global variable `locks` if the
 /// function is not in a type. ``Locked(_:on:mode:lease:waitingAtMost:label:)`` uses another lock service. The settings
 /// and the errors are those of
-/// ``LockService/withLock(_:mode:lease:waitingAtMost:priority:fairness:lockDelay:label:_:)``.
+/// ``LockService/withLock(_:mode:lease:waitingAtMost:priority:fairness:lockDelay:label:options:_:)``.
 ///
 /// In the body, `lease` is the ``Lease`` of the lock. If the lease is lost, the task of the body is cancelled before
 /// another holder can acquire the lock.

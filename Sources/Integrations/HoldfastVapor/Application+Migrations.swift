@@ -37,7 +37,7 @@ extension Application {
             },
             sleep: { try await Task.sleep(for: $0) },
             {
-                try await self.holdfast.locks.withLease(Self.migrationLock, options: options) { _ in
+                try await self.holdfast.locks.withLock(Self.migrationLock, options: options) { _ in
                     hasLock.withLock { $0 = true }
                     try await self.withAdvisoryLock { try await self.migrate(by: work) }
                 }

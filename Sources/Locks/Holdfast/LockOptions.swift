@@ -81,13 +81,15 @@ public struct LockOptions: Sendable, Hashable {
     ///   - fairness: Whether the request keeps its position in the queue or competes with others for a free lock.
     ///   - lockDelay: How long the resource stays blocked after the holder vanished without releasing it.
     ///   - label: A human-readable name of the owner.
+    ///   - atMost: The longest time to hold the lock, or `nil` for no limit; see ``atMost``.
     public init(
         waitLimit: Duration? = nil,
         lease: Duration? = nil,
         priority: Int = 0,
         fairness: LockRequest.Fairness = .fair,
         lockDelay: Duration = .zero,
-        label: String? = nil
+        label: String? = nil,
+        atMost: Duration? = nil
     ) {
         self.waitLimit = waitLimit
         self.lease = lease
@@ -95,27 +97,27 @@ public struct LockOptions: Sendable, Hashable {
         self.fairness = fairness
         self.lockDelay = lockDelay
         self.label = label
+        self.atMost = atMost
     }
 
-    /// Creates options with a limit for the time that the lock is held.
-    ///
-    /// Set ``priority`` and ``fairness`` as properties.
-    ///
-    /// - Parameters:
-    ///   - waitLimit: The longest time to wait for the lock, or `nil` for no limit.
-    ///   - lease: How long the lock stays held after its holder died; `nil` for the configured lease.
-    ///   - lockDelay: How long the resource stays blocked after the holder vanished without releasing it.
-    ///   - label: A human-readable name of the owner.
-    ///   - atMost: The longest time to hold the lock, or `nil` for no limit; see ``atMost``.
-    public init(
+    /// Returns the options with the arguments that a call was given.
+    @inlinable
+    func replacing(
+        lease: Duration?,
         waitLimit: Duration? = nil,
-        lease: Duration? = nil,
-        lockDelay: Duration = .zero,
-        label: String? = nil,
-        atMost: Duration?
-    ) {
-        self.init(waitLimit: waitLimit, lease: lease, lockDelay: lockDelay, label: label)
-        self.atMost = atMost
+        priority: Int? = nil,
+        fairness: LockRequest.Fairness? = nil,
+        lockDelay: Duration? = nil,
+        label: String?
+    ) -> LockOptions {
+        var options = self
+        if let lease { options.lease = lease }
+        if let waitLimit { options.waitLimit = waitLimit }
+        if let priority { options.priority = priority }
+        if let fairness { options.fairness = fairness }
+        if let lockDelay { options.lockDelay = lockDelay }
+        if let label { options.label = label }
+        return options
     }
 
     /// The options of a request whose lock is for the work of a closure.

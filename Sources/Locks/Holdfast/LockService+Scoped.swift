@@ -5,7 +5,10 @@ public import HoldfastCore
 extension LockService {
     /// Waits for a lock, runs work while the lock is held, and releases the lock.
     ///
-    /// The work runs in a child task. If the lease is lost or cannot be renewed in time, the work is **cancelled before
+    /// The work runs in the caller's isolation, so it can change local variables and use the state of the calling actor.
+    /// A busy actor delays the work and the release, but not the renewals or the cancellation.
+    ///
+    /// It has a child task of its own. If the lease is lost or cannot be renewed in time, the work is **cancelled before
     /// the lock can pass to another holder**, and then awaited. Work that ignores cancellation continues without the
     /// lock: call `lease.checkValid()` before each side effect, or use the fencing token.
     ///
@@ -15,9 +18,6 @@ extension LockService {
     ///
     /// If the work acquires the same resource again with a scoped lock, it re-enters the lock: it gets the same lease
     /// and the same fencing token. Child tasks of the work inherit this, and take turns with each other.
-    ///
-    /// For work that uses local variables or the state of an actor, call
-    /// ``withLease(_:mode:lease:waitingAtMost:priority:fairness:lockDelay:label:_:)``.
     ///
     /// - Parameters:
     ///   - resource: The resource to lock.
@@ -29,6 +29,7 @@ extension LockService {
     ///   - fairness: Whether the request keeps its position in the queue or competes with others for a free lock.
     ///   - lockDelay: How long the resource stays blocked after this holder vanished without releasing it, 0 to 60 s.
     ///   - label: A human-readable name of the owner, shown to operators and to requests that wait for the lock.
+    ///   - options: Further settings, such as a limit for the hold. The other arguments replace its values.
     ///   - work: The work to run while the lock is held.
     /// - Returns: The result of the work.
     /// - Throws: The error of the work, whatever happened to the lock; ``LockError`` with code
@@ -37,50 +38,28 @@ extension LockService {
     ///   `CancellationError` when the calling task was cancelled. A failure to release the lock is reported to the
     ///   observer and not thrown.
     @inlinable
-    public func withLock<Result: Sendable>(
+    public func withLock<Result>(
         _ resource: Resource,
         mode: LockMode = .exclusive,
         lease: Duration? = nil,
         waitingAtMost: Duration? = nil,
-        priority: Int = 0,
-        fairness: LockRequest.Fairness = .fair,
-        lockDelay: Duration = .zero,
+        priority: Int? = nil,
+        fairness: LockRequest.Fairness? = nil,
+        lockDelay: Duration? = nil,
         label: String? = nil,
-        _ work: @escaping @Sendable (Lease) async throws -> Result
+        options: LockOptions = LockOptions(),
+        _ work: (Lease) async throws -> Result
     ) async throws -> Result {
-        let options = LockOptions(
-            waitLimit: waitingAtMost,
+        let options = options.replacing(
             lease: lease,
+            waitLimit: waitingAtMost,
             priority: priority,
             fairness: fairness,
             lockDelay: lockDelay,
             label: label
         )
-        return try await self.withLock(resource, mode: mode, options: options, work)
-    }
-
-    /// Waits for a lock, runs work while the lock is held, and releases the lock.
-    ///
-    /// The same as ``withLock(_:mode:lease:waitingAtMost:priority:fairness:lockDelay:label:_:)``, with the settings as
-    /// one value.
-    ///
-    /// - Parameters:
-    ///   - resource: The resource to lock.
-    ///   - mode: The lock mode.
-    ///   - options: The wait limit and the other settings.
-    ///   - work: The work to run while the lock is held. It is cancelled before the lock can pass to another holder.
-    /// - Returns: The result of the work.
-    /// - Throws: The error of the work; ``LockError`` when the lock was not granted or was lost; `CancellationError`
-    ///   when the calling task was cancelled.
-    @inlinable
-    public func withLock<Result: Sendable>(
-        _ resource: Resource,
-        mode: LockMode = .exclusive,
-        options: LockOptions,
-        _ work: @escaping @Sendable (Lease) async throws -> Result
-    ) async throws -> Result {
         let held = try await self.acquire(resource, mode: mode, options: options.scoped)
-        return try await self.holding([held]) { try await work(held) }
+        return try await self.holding([held], inIsolation: { try await work(held) })
     }
 
     /// Runs work under a lock, but only if the lock is free.
@@ -91,47 +70,46 @@ extension LockService {
     ///   - lease: How long the lock stays held after its holder died; `nil` for the configured lease.
     ///   - lockDelay: How long the resource stays blocked after this holder vanished without releasing it, 0 to 60 s.
     ///   - label: A human-readable name of the owner, shown to operators and to requests that wait for the lock.
+    ///   - options: Further settings, such as a limit for the hold. The other arguments replace its values.
     ///   - work: The work to run while the lock is held.
     /// - Returns: The result of the work, or `nil` when the lock is held or other requests wait for it.
-    /// - Throws: The same errors as ``withLock(_:mode:lease:waitingAtMost:priority:fairness:lockDelay:label:_:)``.
+    /// - Throws: The same errors as ``withLock(_:mode:lease:waitingAtMost:priority:fairness:lockDelay:label:options:_:)``.
     @inlinable
-    public func tryWithLock<Result: Sendable>(
+    public func tryWithLock<Result>(
         _ resource: Resource,
         mode: LockMode = .exclusive,
         lease: Duration? = nil,
-        lockDelay: Duration = .zero,
+        lockDelay: Duration? = nil,
         label: String? = nil,
-        _ work: @escaping @Sendable (Lease) async throws -> Result
+        options: LockOptions = LockOptions(),
+        _ work: (Lease) async throws -> Result
     ) async throws -> Result? {
-        let options = LockOptions(lease: lease, lockDelay: lockDelay, label: label)
-        return try await self.tryWithLock(resource, mode: mode, options: options, work)
+        let options = options.replacing(lease: lease, lockDelay: lockDelay, label: label)
+        guard let held = try await self.tryAcquire(resource, mode: mode, options: options.scoped) else { return nil }
+        return try await self.holding([held], inIsolation: { try await work(held) })
     }
 
-    /// Runs work under a lock, but only if the lock is free.
-    ///
-    /// - Parameters:
-    ///   - resource: The resource to lock.
-    ///   - mode: The lock mode.
-    ///   - options: The lease, the lock delay and the label.
-    ///   - work: The work to run while the lock is held.
-    /// - Returns: The result of the work, or `nil` when the lock is held or other requests wait for it.
-    /// - Throws: The same errors as ``withLock(_:mode:options:_:)``.
+    /// Runs work in the caller's isolation as ``holding(_:work:)`` does.
     @inlinable
-    public func tryWithLock<Result: Sendable>(
-        _ resource: Resource,
-        mode: LockMode = .exclusive,
-        options: LockOptions,
-        _ work: @escaping @Sendable (Lease) async throws -> Result
-    ) async throws -> Result? {
-        guard let held = try await self.tryAcquire(resource, mode: mode, options: options.scoped) else { return nil }
-        return try await self.holding([held]) { try await work(held) }
+    @inline(__always)
+    func holding<Result>(_ leases: [Lease], inIsolation work: () async throws -> Result) async throws -> Result {
+        var result: Result?
+        try await self.hold(leases, inIsolation: { result = .some(try await work()) })
+        guard let result else { preconditionFailure("the work has no result") }
+        return result
+    }
+
+    @usableFromInline
+    func hold(_ leases: [Lease], inIsolation work: () async throws -> Void) async throws {
+        try await lend(
+            { (_: Void) in try await work() },
+            to: { work in try await self.hold(leases) { try await work(()) } }
+        )
     }
 
     /// Runs work while several locks are held, and releases the locks.
     ///
     /// The work is cancelled when one of the locks is lost, and is always awaited.
-    @inlinable
-    @inline(__always)
     func holding<Result: Sendable>(
         _ leases: [Lease],
         work: @escaping @Sendable () async throws -> Result
@@ -144,7 +122,6 @@ extension LockService {
     /// The steps of ``holding(_:work:)``.
     ///
     /// They know nothing of the type of the result, because generic asynchronous code would cost more than the lock.
-    @usableFromInline
     package func hold(_ leases: [Lease], work: @escaping @Sendable () async throws -> Void) async throws {
         let failure = await self.engine.runAsOwner(of: leases, work: work)
         var lost = self.engine.firstLoss(among: leases)

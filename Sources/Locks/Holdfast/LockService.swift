@@ -115,7 +115,7 @@ public final class LockService: Sendable {
 
     /// Waits for a lock and returns its lease.
     ///
-    /// Prefer ``withLock(_:mode:lease:waitingAtMost:priority:fairness:lockDelay:label:_:)``, which releases the lock
+    /// Prefer ``withLock(_:mode:lease:waitingAtMost:priority:fairness:lockDelay:label:options:_:)``, which releases the lock
     /// for you.
     ///
     /// A free lock takes one round trip. If the task is cancelled while it waits, the request leaves the queue, and a
@@ -132,6 +132,7 @@ public final class LockService: Sendable {
     ///   - fairness: Whether the request keeps its position in the queue or competes with others for a free lock.
     ///   - lockDelay: How long the resource stays blocked after this holder vanished without releasing it, 0 to 60 s.
     ///   - label: A human-readable name of the owner, shown to operators and to requests that wait for the lock.
+    ///   - options: Further settings, such as a limit for the hold. The other arguments replace its values.
     /// - Returns: The lease of the lock.
     /// - Throws: ``LockError`` with code ``LockError/Code/timeout`` and the holders in ``LockError/blockers`` when
     ///   the lock was not granted within the limit, with code ``LockError/Code/storeUnavailable`` when the store did
@@ -143,40 +144,20 @@ public final class LockService: Sendable {
         mode: LockMode = .exclusive,
         lease: Duration? = nil,
         waitingAtMost: Duration? = nil,
-        priority: Int = 0,
-        fairness: LockRequest.Fairness = .fair,
-        lockDelay: Duration = .zero,
-        label: String? = nil
+        priority: Int? = nil,
+        fairness: LockRequest.Fairness? = nil,
+        lockDelay: Duration? = nil,
+        label: String? = nil,
+        options: LockOptions = LockOptions()
     ) async throws -> Lease {
-        let options = LockOptions(
-            waitLimit: waitingAtMost,
+        let options = options.replacing(
             lease: lease,
+            waitLimit: waitingAtMost,
             priority: priority,
             fairness: fairness,
             lockDelay: lockDelay,
             label: label
         )
-        return try await self.acquire(resource, mode: mode, options: options)
-    }
-
-    /// Waits for a lock and returns its lease.
-    ///
-    /// The same as ``acquire(_:mode:lease:waitingAtMost:priority:fairness:lockDelay:label:)``, with the settings as one
-    /// value. Prefer ``withLock(_:mode:options:_:)``, which releases the lock for you.
-    ///
-    /// - Parameters:
-    ///   - resource: The resource to lock.
-    ///   - mode: The lock mode.
-    ///   - options: The wait limit and the other settings.
-    /// - Returns: The lease of the lock.
-    /// - Throws: ``LockError`` with code ``LockError/Code/timeout`` when the lock was not granted within the limit,
-    ///   or with another code when the store fails; `CancellationError` when the task was cancelled. In all these cases
-    ///   no lock is held.
-    public func acquire(
-        _ resource: Resource,
-        mode: LockMode = .exclusive,
-        options: LockOptions
-    ) async throws -> Lease {
         guard let lease = try await self.engine.acquire(AcquireCall(resource: resource, mode: mode, options: options))
         else {
             // A store that answers a queueing request with "busy" violates its contract. Report it instead of trapping.
@@ -195,34 +176,18 @@ public final class LockService: Sendable {
     ///   - lease: How long the lock stays held after its holder died; `nil` for the configured lease.
     ///   - lockDelay: How long the resource stays blocked after this holder vanished without releasing it, 0 to 60 s.
     ///   - label: A human-readable name of the owner, shown to operators and to requests that wait for the lock.
+    ///   - options: Further settings, such as a limit for the hold. The other arguments replace its values.
     /// - Returns: The lease of the lock, or `nil` when the lock is held or other requests wait for it.
     /// - Throws: ``LockError`` when the store fails, or `CancellationError`. In both cases no lock is held.
     public func tryAcquire(
         _ resource: Resource,
         mode: LockMode = .exclusive,
         lease: Duration? = nil,
-        lockDelay: Duration = .zero,
-        label: String? = nil
+        lockDelay: Duration? = nil,
+        label: String? = nil,
+        options: LockOptions = LockOptions()
     ) async throws -> Lease? {
-        let options = LockOptions(lease: lease, lockDelay: lockDelay, label: label)
-        return try await self.tryAcquire(resource, mode: mode, options: options)
-    }
-
-    /// Acquires a lock only if it is free.
-    ///
-    /// Takes at most one round trip.
-    ///
-    /// - Parameters:
-    ///   - resource: The resource to lock.
-    ///   - mode: The lock mode.
-    ///   - options: The lease, the lock delay, the label and the hold limit.
-    /// - Returns: The lease of the lock, or `nil` when the lock is held or other requests wait for it.
-    /// - Throws: ``LockError`` when the store fails, or `CancellationError`. In both cases no lock is held.
-    public func tryAcquire(
-        _ resource: Resource,
-        mode: LockMode = .exclusive,
-        options: LockOptions
-    ) async throws -> Lease? {
+        let options = options.replacing(lease: lease, lockDelay: lockDelay, label: label)
         let call = AcquireCall(resource: resource, mode: mode, contention: .fail, options: options.withoutWaiting)
         return try await self.engine.acquire(call)
     }

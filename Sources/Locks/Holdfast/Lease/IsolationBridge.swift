@@ -15,31 +15,19 @@
 /// - Parameters:
 ///   - work: The closure.
 ///   - isolation: The actor of the caller, if any.
-///   - scope: Calls the closure that it gets at most once, and awaits it.
-/// - Returns: The result of the work, or `nil` if `scope` did not call it.
+///   - scope: Calls the closure that it gets once and awaits it, or throws.
+/// - Returns: The result of the work.
 /// - Throws: The error of `scope`.
-func lendIfCalled<Argument: Sendable, Result>(
-    _ work: (Argument) async throws -> Result,
-    isolation: isolated (any Actor)? = #isolation,
-    to scope: (@escaping @Sendable (Argument) async throws -> Void) async throws -> Void
-) async throws -> Result? {
-    try await LentWork.lend(to: scope) { argument in
-        // A closure that uses the isolated parameter runs on that actor.
-        _ = isolation
-        return try await work(argument)
-    }
-}
-
-/// The same as ``lendIfCalled(_:isolation:to:)``, for a `scope` that throws unless it has run the work.
 package func lend<Argument: Sendable, Result>(
     _ work: (Argument) async throws -> Result,
     isolation: isolated (any Actor)? = #isolation,
     to scope: (@escaping @Sendable (Argument) async throws -> Void) async throws -> Void
 ) async throws -> Result {
-    guard let result = try await lendIfCalled(work, isolation: isolation, to: scope) else {
-        preconditionFailure("the scope returned without the result of its work")
+    try await LentWork.lend(to: scope) { argument in
+        // A closure that uses the isolated parameter runs on that actor.
+        _ = isolation
+        return try await work(argument)
     }
-    return result
 }
 
 /// A closure and its result while a child task runs it.
@@ -52,17 +40,18 @@ private final class LentWork<Argument: Sendable, Result>: @unchecked Sendable {
 
     private init(_ work: @escaping Work) { self.work = work }
 
-    /// Lets a scope call the work, and returns the result of the work if the scope has called it.
+    /// Lets a scope call the work, and returns the result of the work.
     static func lend(
         to scope: (@escaping @Sendable (Argument) async throws -> Void) async throws -> Void,
         isolation: isolated (any Actor)? = #isolation,
         work: Work
-    ) async throws -> Result? {
+    ) async throws -> Result {
         try await withoutActuallyEscaping(work) { work in
             let lent = LentWork(work)
             defer { lent.empty() }
             try await scope { try await lent.run(with: $0, isolation: isolation) }
-            return lent.result
+            guard let result = lent.result else { preconditionFailure("the scope returned without its work") }
+            return result
         }
     }
 
@@ -78,22 +67,15 @@ private final class LentWork<Argument: Sendable, Result>: @unchecked Sendable {
 }
 
 /// The result of work, on its way from the child task to the caller.
-@usableFromInline
 final class WorkResult<Value: Sendable>: @unchecked Sendable {
     // Sendable because the caller takes the result only after it has awaited the task. A generic `Mutex` would look up
     // its metadata at each use.
 
-    @usableFromInline
     var value: Value?
 
-    @inlinable
-    init() {}
-
-    @inlinable
     func put(_ value: Value) { self.value = .some(value) }
 
     /// Removes the result of work that has returned.
-    @inlinable
     func take() -> Value {
         guard let value = self.value.take() else { preconditionFailure("the work has no result") }
         return value

@@ -73,7 +73,7 @@ public final class DistributedSemaphore: Sendable {
     ///
     /// Takes one round trip. The number can be outdated by the time it is returned, and it does not count waiting
     /// requests, which can be granted the free permits first. To acquire a permit without waiting, use
-    /// ``tryAcquire(lease:label:)``.
+    /// ``tryAcquire(lease:label:options:)``.
     ///
     /// - Returns: The number of free permits.
     /// - Throws: ``LockError`` when the store fails.
@@ -84,61 +84,27 @@ public final class DistributedSemaphore: Sendable {
     /// Waits for a permit, runs work while the permit is held, and releases the permit.
     ///
     /// Round trips, cancellation and loss are the same as in
-    /// ``LockService/withLock(_:mode:lease:waitingAtMost:priority:fairness:lockDelay:label:_:)``.
+    /// ``LockService/withLock(_:mode:lease:waitingAtMost:priority:fairness:lockDelay:label:options:_:)``.
     ///
     /// - Parameters:
     ///   - lease: How long the permit stays held after its holder died; `nil` for the configured lease.
     ///   - waitingAtMost: The longest time to wait for a permit, or `nil` for no limit.
     ///   - priority: By how many seconds the request is moved forward in the queue, from -100 to 100.
     ///   - label: A human-readable name of the owner, shown to operators who inspect the semaphore.
+    ///   - options: Further settings, such as a limit for the hold. The other arguments replace its values.
     ///   - work: The work to run while the permit is held.
     /// - Returns: The result of the work.
     /// - Throws: The same errors as for a lock.
-    public func withPermit<Result: Sendable>(
+    public func withPermit<Result>(
         lease: Duration? = nil,
         waitingAtMost: Duration? = nil,
-        priority: Int = 0,
+        priority: Int? = nil,
         label: String? = nil,
-        _ work: @escaping @Sendable (Lease) async throws -> Result
-    ) async throws -> Result {
-        let options = LockOptions(waitLimit: waitingAtMost, lease: lease, priority: priority, label: label)
-        return try await self.withPermit(options: options, work)
-    }
-
-    /// Waits for a permit, runs work while the permit is held, and releases the permit.
-    ///
-    /// - Parameters:
-    ///   - options: The wait limit and the other settings.
-    ///   - work: The work to run while the permit is held.
-    /// - Returns: The result of the work.
-    /// - Throws: The same errors as for a lock.
-    public func withPermit<Result: Sendable>(
-        options: LockOptions,
-        _ work: @escaping @Sendable (Lease) async throws -> Result
-    ) async throws -> Result {
-        try await self.locks.withLock(self.resource, mode: .permit(of: self.permits), options: options, work)
-    }
-
-    /// Waits for a permit, runs work in the caller's isolation while the permit is held, and releases the permit.
-    ///
-    /// The work can change local variables, use the state of the calling actor without `await`, and return any type.
-    /// The parameters and errors are those of ``withPermit(lease:waitingAtMost:priority:label:_:)``.
-    public func withLease<Result>(
-        lease: Duration? = nil,
-        waitingAtMost: Duration? = nil,
-        priority: Int = 0,
-        label: String? = nil,
+        options: LockOptions = LockOptions(),
         _ work: (Lease) async throws -> Result
     ) async throws -> Result {
-        let options = LockOptions(waitLimit: waitingAtMost, lease: lease, priority: priority, label: label)
-        return try await self.withLease(options: options, work)
-    }
-
-    /// Waits for a permit, runs work in the caller's isolation while the permit is held, and releases the permit.
-    ///
-    /// The same as ``withLease(lease:waitingAtMost:priority:label:_:)``, with the settings as one value.
-    public func withLease<Result>(options: LockOptions, _ work: (Lease) async throws -> Result) async throws -> Result {
-        try await self.locks.withLease(self.resource, mode: .permit(of: self.permits), options: options, work)
+        let options = options.replacing(lease: lease, waitLimit: waitingAtMost, priority: priority, label: label)
+        return try await self.locks.withLock(self.resource, mode: .permit(of: self.permits), options: options, work)
     }
 
     /// Runs work in the caller's isolation under a permit, but only if one is free and no other request waits for it.
@@ -146,30 +112,23 @@ public final class DistributedSemaphore: Sendable {
     /// - Parameters:
     ///   - lease: How long the permit stays held after its holder died; `nil` for the configured lease.
     ///   - label: A human-readable name of the owner, shown to operators who inspect the semaphore.
+    ///   - options: Further settings, such as a limit for the hold. The other arguments replace its values.
     ///   - work: The work to run while the permit is held.
     /// - Returns: The result of the work, or `nil` when no permit is free.
     /// - Throws: The same errors as for a lock.
-    public func tryWithLease<Result>(
+    public func tryWithPermit<Result>(
         lease: Duration? = nil,
         label: String? = nil,
+        options: LockOptions = LockOptions(),
         _ work: (Lease) async throws -> Result
     ) async throws -> Result? {
-        try await self.tryWithLease(options: LockOptions(lease: lease, label: label), work)
-    }
-
-    /// Runs work in the caller's isolation under a permit, but only if one is free and no other request waits for it.
-    ///
-    /// The same as ``tryWithLease(lease:label:_:)``, with the settings as one value.
-    public func tryWithLease<Result>(
-        options: LockOptions,
-        _ work: (Lease) async throws -> Result
-    ) async throws -> Result? {
-        try await self.locks.tryWithLease(self.resource, mode: .permit(of: self.permits), options: options, work)
+        let options = options.replacing(lease: lease, label: label)
+        return try await self.locks.tryWithLock(self.resource, mode: .permit(of: self.permits), options: options, work)
     }
 
     /// Waits for a permit and returns its lease.
     ///
-    /// Takes one round trip if a permit is free. Prefer ``withPermit(lease:waitingAtMost:priority:label:_:)``, which
+    /// Takes one round trip if a permit is free. Prefer ``withPermit(lease:waitingAtMost:priority:label:options:_:)``, which
     /// releases the permit for you.
     ///
     /// - Parameters:
@@ -178,26 +137,19 @@ public final class DistributedSemaphore: Sendable {
     ///     tried once.
     ///   - priority: By how many seconds the request is moved forward in the queue, from -100 to 100.
     ///   - label: A human-readable name of the owner, shown to operators who inspect the semaphore.
+    ///   - options: Further settings, such as a limit for the hold. The other arguments replace its values.
     /// - Returns: The lease of the permit. Its `release()` returns the permit.
     /// - Throws: ``LockError`` with code ``LockError/Code/timeout``, or with another code when the store fails; or
     ///   `CancellationError`. In all these cases no permit is held.
     public func acquire(
         lease: Duration? = nil,
         waitingAtMost: Duration? = nil,
-        priority: Int = 0,
-        label: String? = nil
+        priority: Int? = nil,
+        label: String? = nil,
+        options: LockOptions = LockOptions()
     ) async throws -> Lease {
-        let options = LockOptions(waitLimit: waitingAtMost, lease: lease, priority: priority, label: label)
-        return try await self.acquire(options: options)
-    }
-
-    /// Waits for a permit and returns its lease.
-    ///
-    /// - Parameter options: The wait limit and the other settings.
-    /// - Returns: The lease of the permit. Its `release()` returns the permit.
-    /// - Throws: ``LockError`` or `CancellationError`. In both cases no permit is held.
-    public func acquire(options: LockOptions) async throws -> Lease {
-        try await self.locks.acquire(self.resource, mode: .permit(of: self.permits), options: options)
+        let options = options.replacing(lease: lease, waitLimit: waitingAtMost, priority: priority, label: label)
+        return try await self.locks.acquire(self.resource, mode: .permit(of: self.permits), options: options)
     }
 
     /// Acquires a permit only if one is free and no other request waits for it.
@@ -207,19 +159,16 @@ public final class DistributedSemaphore: Sendable {
     /// - Parameters:
     ///   - lease: How long the permit stays held after its holder died; `nil` for the configured lease.
     ///   - label: A human-readable name of the owner, shown to operators who inspect the semaphore.
+    ///   - options: Further settings, such as a limit for the hold. The other arguments replace its values.
     /// - Returns: The lease of the permit, or `nil` when none is free.
     /// - Throws: ``LockError`` when the store fails, or `CancellationError`. In both cases no permit is held.
-    public func tryAcquire(lease: Duration? = nil, label: String? = nil) async throws -> Lease? {
-        try await self.tryAcquire(options: LockOptions(lease: lease, label: label))
-    }
-
-    /// Acquires a permit only if one is free and no other request waits for it.
-    ///
-    /// - Parameter options: The lease, the lock delay and the label.
-    /// - Returns: The lease of the permit, or `nil` when none is free.
-    /// - Throws: ``LockError`` when the store fails, or `CancellationError`. In both cases no permit is held.
-    public func tryAcquire(options: LockOptions) async throws -> Lease? {
-        try await self.locks.tryAcquire(self.resource, mode: .permit(of: self.permits), options: options)
+    public func tryAcquire(
+        lease: Duration? = nil,
+        label: String? = nil,
+        options: LockOptions = LockOptions()
+    ) async throws -> Lease? {
+        let options = options.replacing(lease: lease, label: label)
+        return try await self.locks.tryAcquire(self.resource, mode: .permit(of: self.permits), options: options)
     }
 
     private static func check(_ permits: Int) throws(LockError) {

@@ -12,7 +12,7 @@ extension LockService {
     ///   - call: The lock to acquire. Its label becomes the label of the new owner.
     ///   - serial: The serial number of the new owner; `nil` for the next one.
     /// - Returns: The lease of the lock.
-    /// - Throws: The same errors as ``acquire(_:mode:options:)``.
+    /// - Throws: The same errors as ``acquire(_:mode:lease:waitingAtMost:priority:fairness:lockDelay:label:options:)``.
     func acquireForNewOwner(_ call: AcquireCall, serial: UInt64? = nil) async throws -> Lease {
         let lease = try await self.requestForNewOwner(call, serial: serial)
         guard let lease else {

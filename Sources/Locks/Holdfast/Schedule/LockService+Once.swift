@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCore
-import Synchronization
 
 extension LockService {
     /// Runs work unless it was completed before, for consumers of queues that deliver messages more than once.
@@ -32,33 +31,33 @@ extension LockService {
     ///   - retention: How long the store remembers the completion, at most 30 days. Choose a time longer than the queue
     ///     may redeliver a message.
     ///   - options: The options of the lock, for example how long to wait for a concurrent caller.
-    ///   - work: The work.
+    ///   - work: The work, which runs in the caller's isolation.
     /// - Returns: The result of the work, or `nil` if it was completed before.
     /// - Throws: The error of the work; ``LockError`` with code ``LockError/Code/invalidResource`` if other work could have
     ///   the same name, because a part of its literal is `nil`, empty or without a description, or because it is what
     ///   another literal is escaped to; with code ``LockError/Code/unsupported`` if no store of the service can keep the
     ///   record; ``LockError`` if the store cannot tell whether the work was completed, or does not confirm the record; or
-    ///   an error of ``withLock(_:mode:options:_:)``.
+    ///   an error of ``withLock(_:mode:lease:waitingAtMost:priority:fairness:lockDelay:label:options:_:)``.
     @discardableResult
-    public func once<Result: Sendable>(
+    public func once<Result>(
         _ resource: Resource,
         keptFor retention: Duration,
         options: LockOptions = LockOptions(),
-        _ work: @escaping @Sendable (Lease) async throws -> Result
+        _ work: (Lease) async throws -> Result
     ) async throws -> Result? {
         try resource.checkUnambiguous()
         let recording = try self.service(offering: .once)
         let completion = try CompletionRecord(of: resource, suffix: "done", retention: retention, on: recording)
         if try await completion.isSet(waitingAtMost: options.waitLimit) { return nil }
         // The answer, as soon as the record is known to exist.
-        let recorded = Mutex<Result??>(nil)
+        var recorded: Result?? = nil
         do {
             // The lock must not be the record of another name.
             let lock = resource.isRecordName ? resource.appending("once") : resource
             return try await self.withLock(lock, options: options) { lease in
                 // Another may have done it while this one waited.
                 if try await completion.isSetAfterTakeover() {
-                    recorded.withLock { $0 = .some(nil) }
+                    recorded = .some(nil)
                     return nil
                 }
                 try lease.checkValid()
@@ -80,30 +79,13 @@ extension LockService {
                         "the work has returned, but its transaction has not committed within keptFor"
                     )
                 }
-                recorded.withLock { $0 = .some(.some(result)) }
+                recorded = .some(.some(result))
                 return result
             }
         } catch {
             // The lock was lost after the work.
-            if let result = recorded.withLock({ $0 }) { return result }
+            if let result = recorded { return result }
             throw error
         }
-    }
-
-    /// Runs work in the caller's isolation unless it was completed before.
-    ///
-    /// The work can change local variables, use the state of the calling actor without `await`, and return any type.
-    /// The parameters, guarantees and errors are those of ``once(_:keptFor:options:_:)``, and both functions use the
-    /// same records.
-    ///
-    /// - Returns: The result of the work, or `nil` if it was completed before.
-    @discardableResult
-    public func runOnce<Result>(
-        _ resource: Resource,
-        keptFor retention: Duration,
-        options: LockOptions = LockOptions(),
-        _ work: (Lease) async throws -> Result
-    ) async throws -> Result? {
-        try await lendIfCalled(work) { try await self.once(resource, keptFor: retention, options: options, $0) }
     }
 }

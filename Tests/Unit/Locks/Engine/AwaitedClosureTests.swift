@@ -9,8 +9,8 @@ import Testing
 @Suite("No call of the locks returns while its closure runs")
 struct AwaitedClosureTests {
     enum Call: CaseIterable {
-        case withLock, tryWithLock, withLocks, tryWithLocks, withLease, tryWithLease, withLeases, tryWithLeases
-        case withPermit, semaphoreLease, trySemaphoreLease, withinLease, withinLeases, once, runOnce, runScheduled
+        case withLock, tryWithLock, withLocks, tryWithLocks
+        case withPermit, tryWithPermit, withinLease, withinLeases, once, runScheduled
         case withLeadership, campaign, withMembership, withBarrier, withCountDown
     }
 
@@ -31,18 +31,12 @@ struct AwaitedClosureTests {
         case .tryWithLock: try await locks.tryWithLock("a", options: options) { await work($0) }
         case .withLocks: try await locks.withLocks(["a", "b"], options: options) { await work($0) }
         case .tryWithLocks: try await locks.tryWithLocks(["a", "b"], options: options) { await work($0) }
-        case .withLease: try await locks.withLease("a", options: options) { await work($0) }
-        case .tryWithLease: try await locks.tryWithLease("a", options: options) { await work($0) }
-        case .withLeases: try await locks.withLeases(["a", "b"], options: options) { await work($0) }
-        case .tryWithLeases: try await locks.tryWithLeases(["a", "b"], options: options) { await work($0) }
         case .withPermit: try await semaphore.withPermit(options: options) { await work($0) }
-        case .semaphoreLease: try await semaphore.withLease(options: options) { await work($0) }
-        case .trySemaphoreLease: try await semaphore.tryWithLease(options: options) { await work($0) }
-        case .withinLease: try await locks.withLease("a", options: options) { await $0.within { await work(()) } }
+        case .tryWithPermit: try await semaphore.tryWithPermit(options: options) { await work($0) }
+        case .withinLease: try await locks.withLock("a", options: options) { await $0.within { await work(()) } }
         case .withinLeases:
-            try await locks.withLeases(["a", "b"], options: options) { await $0.within { await work(()) } }
+            try await locks.withLocks(["a", "b"], options: options) { await $0.within { await work(()) } }
         case .once: try await locks.once("a", keptFor: .seconds(60), options: options) { await work($0) }
-        case .runOnce: try await locks.runOnce("a", keptFor: .seconds(60), options: options) { await work($0) }
         case .runScheduled:
             let options = ScheduleOptions(atMost: limit, retries: 1)
             try await locks.runScheduled("a", every: .interval(.seconds(60)), options: options) { await work($0) }

@@ -10,13 +10,12 @@ import Testing
 @Suite("Work learns of each loss", .timeLimit(.minutes(15)))
 struct LossTests {
     enum Form: CaseIterable {
-        case withLock, tryWithLock, withLease, withLocks, tryWithLocks, withPermit, withLeadership, withBarrier
+        case withLock, tryWithLock, withLocks, tryWithLocks, withPermit, withLeadership, withBarrier
 
         func run(on locks: LockService, _ work: @escaping @Sendable () async throws -> Void) async throws {
             switch self {
             case .withLock: try await locks.withLock("a") { _ in try await work() }
             case .tryWithLock: try await locks.tryWithLock("a") { _ in try await work() }
-            case .withLease: try await locks.withLease("a") { _ in try await work() }
             case .withLocks: try await locks.withLocks(["b", "a"]) { _ in try await work() }
             case .tryWithLocks: try await locks.tryWithLocks(["a", "b"]) { _ in try await work() }
             case .withPermit:

@@ -60,7 +60,7 @@ private struct SmallStore: LockStore {
             let late = await #expect(throws: LockError.self) { try await locks.acquire("a", options: options) }
             #expect(late?.code == .timeout)
             #expect(try await locks.tryAcquire("a", options: options) == nil)
-            #expect(try await locks.tryAcquireAll(["b", "a"], options: options) == nil)
+            #expect(try await locks.tryWithLocks(["b", "a"], options: options) { _ in 1 } == nil)
             await held.release()
             let several = try await locks.acquireAll(["b", "a"], options: options)
             #expect(several.owner.label == "nightly")

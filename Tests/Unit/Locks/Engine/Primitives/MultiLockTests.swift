@@ -62,7 +62,7 @@ struct MultiLockTests {
             }
             let started = bench.clock.now
             let error = await #expect(throws: LockError.self) {
-                try await bench.locks.acquireAll(["a", "b"], waitingAtMost: .seconds(3))
+                try await bench.locks.acquireAll(["a", "b"], options: LockOptions(waitLimit: .seconds(3)))
             }
             #expect(error?.code == .timeout)
             #expect(started.duration(to: bench.clock.now) < .seconds(3.1))

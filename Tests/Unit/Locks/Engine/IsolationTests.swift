@@ -8,7 +8,7 @@ import Synchronization
 import Testing
 
 @Suite("Scoped calls with a plain closure", .timeLimit(.minutes(15)))
-struct WithLeaseTests {
+struct IsolationTests {
     /// A type that is not `Sendable`.
     final class Counter {
         var count = 0
@@ -17,7 +17,7 @@ struct WithLeaseTests {
     struct Failure: Error {}
 
     enum Way: CaseIterable {
-        case withLease, tryWithLease, withLeases, tryWithLeases, permit, tryPermit, runOnce
+        case withLock, tryWithLock, withLocks, tryWithLocks, permit, tryPermit, once
 
         /// Runs work under the lock `name`.
         @discardableResult
@@ -30,13 +30,13 @@ struct WithLeaseTests {
             let semaphore = try DistributedSemaphore(name, permits: 1, on: locks)
             let names = [name, Resource("\(name.name)/other")]
             return switch self {
-            case .withLease: try await locks.withLease(name, options: options, work)
-            case .tryWithLease: try await locks.tryWithLease(name, options: options, work)
-            case .withLeases: try await locks.withLeases(names, options: options) { try await work($0.leases[0]) }
-            case .tryWithLeases: try await locks.tryWithLeases(names, options: options) { try await work($0.leases[0]) }
-            case .permit: try await semaphore.withLease(options: options, work)
-            case .tryPermit: try await semaphore.tryWithLease(options: options, work)
-            case .runOnce: try await locks.runOnce(name, keptFor: .seconds(60), options: options, work)
+            case .withLock: try await locks.withLock(name, options: options, work)
+            case .tryWithLock: try await locks.tryWithLock(name, options: options, work)
+            case .withLocks: try await locks.withLocks(names, options: options) { try await work($0.leases[0]) }
+            case .tryWithLocks: try await locks.tryWithLocks(names, options: options) { try await work($0.leases[0]) }
+            case .permit: try await semaphore.withPermit(options: options, work)
+            case .tryPermit: try await semaphore.tryWithPermit(options: options, work)
+            case .once: try await locks.once(name, keptFor: .seconds(60), options: options, work)
             }
         }
     }
@@ -60,7 +60,7 @@ struct WithLeaseTests {
             }
             actor.assertIsolated()
             #expect(returned === counter)
-            try await locks.withLease("visits", mode: .shared) { _ in
+            try await locks.withLock("visits", mode: .shared) { _ in
                 self.assertIsolated()
                 self.visits += 1
             }
@@ -172,7 +172,7 @@ struct WithLeaseTests {
         }
     }
 
-    @Test(arguments: [Way.tryWithLease, .tryWithLeases, .tryPermit])
+    @Test(arguments: [Way.tryWithLock, .tryWithLocks, .tryPermit])
     func `a try does not run its work while the lock is held`(way: Way) throws {
         try Bench.run { bench in
             let held = try await bench.locks.acquire("a")
@@ -181,11 +181,11 @@ struct WithLeaseTests {
         }
     }
 
-    @Test func `runOnce shares its records with once`() throws {
+    @Test func `once shares its records with once`() throws {
         try Bench.run { bench in
-            let first = try await bench.locks.runOnce("a", keptFor: .seconds(60)) { _ in 1 }
+            let first = try await bench.locks.once("a", keptFor: .seconds(60)) { _ in 1 }
             #expect(first == 1)
-            #expect(try await bench.locks.runOnce("a", keptFor: .seconds(60)) { _ in 2 } == nil)
+            #expect(try await bench.locks.once("a", keptFor: .seconds(60)) { _ in 2 } == nil)
             #expect(try await bench.locks.once("a", keptFor: .seconds(60)) { _ in 3 } == nil)
         }
     }
@@ -195,32 +195,20 @@ struct WithLeaseTests {
             let (locks, term) = (bench.locks, Duration.seconds(7))
             let semaphore = try DistributedSemaphore("a", permits: 2, on: locks)
             let leases = [
-                try await locks.withLease("a", mode: .shared, lease: term, label: "x") { $0 },
-                try await locks.tryWithLease("a", mode: .shared, lease: term, label: "x") { $0 },
-                try await locks.withLeases(["a"], mode: .shared, lease: term, label: "x") { $0.leases[0] },
-                try await locks.tryWithLeases(["a"], mode: .shared, lease: term, label: "x") { $0.leases[0] },
-                try await semaphore.withLease(lease: term, label: "x") { $0 },
-                try await semaphore.tryWithLease(lease: term, label: "x") { $0 },
+                try await locks.withLock("a", mode: .shared, lease: term, label: "x") { $0 },
+                try await locks.tryWithLock("a", mode: .shared, lease: term, label: "x") { $0 },
+                try await locks.withLocks(["a"], mode: .shared, lease: term, label: "x") { $0.leases[0] },
+                try await locks.tryWithLocks(["a"], mode: .shared, lease: term, label: "x") { $0.leases[0] },
+                try await semaphore.withPermit(lease: term, label: "x") { $0 },
+                try await semaphore.tryWithPermit(lease: term, label: "x") { $0 },
             ]
             #expect(leases.map { $0?.mode } == [.shared, .shared, .shared, .shared, .permit(of: 2), .permit(of: 2)])
             #expect(leases.allSatisfy { $0?.grant.lease == term && $0?.owner.label == "x" })
             let held = try await locks.acquire("a")
-            #expect(await lockErrorCode { try await locks.withLease("a", waitingAtMost: term) { _ in } } == .timeout)
-            #expect(await lockErrorCode { try await locks.withLeases(["a"], waitingAtMost: term) { _ in } } == .timeout)
-            #expect(await lockErrorCode { try await semaphore.withLease(waitingAtMost: term) { _ in } } == .timeout)
+            #expect(await lockErrorCode { try await locks.withLock("a", waitingAtMost: term) { _ in } } == .timeout)
+            #expect(await lockErrorCode { try await locks.withLocks(["a"], waitingAtMost: term) { _ in } } == .timeout)
+            #expect(await lockErrorCode { try await semaphore.withPermit(waitingAtMost: term) { _ in } } == .timeout)
             await held.release()
-        }
-    }
-
-    @Test func `withLease and withLock re-enter each other`() throws {
-        try Bench.run { bench in
-            try await bench.locks.withLease("a") { outer in
-                let inner = try await bench.locks.withLock("a") { _ in
-                    try await bench.locks.withLease("a") { $0.fencingToken }
-                }
-                #expect(inner == outer.fencingToken)
-            }
-            #expect(bench.store.count("acquire") == 1)
         }
     }
 
@@ -229,9 +217,9 @@ struct WithLeaseTests {
             let callers = [["a", "b"], ["b", "a"]].map { (names: [Resource]) in
                 bench.start {
                     await lockErrorCode {
-                        try await bench.locks.withLease(names[0]) { _ in
+                        try await bench.locks.withLock(names[0]) { _ in
                             try await bench.sleep(.milliseconds(20))
-                            try await bench.locks.withLease(names[1]) { _ in }
+                            try await bench.locks.withLock(names[1]) { _ in }
                         }
                     }
                 }
@@ -245,7 +233,7 @@ struct WithLeaseTests {
         try Bench.run { bench in
             weak var result: Counter?
             let code = await lockErrorCode {
-                _ = try await bench.locks.withLease("a") { _ in
+                _ = try await bench.locks.withLock("a") { _ in
                     _ = try await bench.locks.forceRelease("a")
                     try? await bench.sleep(.seconds(100))
                     let counter = Counter()
@@ -254,6 +242,20 @@ struct WithLeaseTests {
                 }
             }
             #expect(code == .lost && result == nil)
+        }
+    }
+
+    @Test func `an argument replaces the value in the options, and the others stay`() throws {
+        try Bench.run { bench in
+            let options = LockOptions(lease: .seconds(7), label: "options", atMost: .seconds(60))
+            let error = await #expect(throws: LockError.self) {
+                try await bench.locks.withLock("a", label: "argument", options: options) { _ in
+                    let holder = try #require(try await bench.locks.holders(of: "a").first)
+                    #expect(holder.owner?.label == "argument" && holder.remaining == .seconds(7))
+                    try await bench.sleep(.seconds(61))
+                }
+            }
+            #expect(error?.exceededHoldLimit != nil)
         }
     }
 }
