@@ -8,7 +8,7 @@
 public struct LeaseTimeline: Sendable, Hashable {
     /// A point in time.
     @_documentation(visibility: internal)
-    public typealias Instant = ContinuousClock.Instant
+    package typealias Instant = ContinuousClock.Instant
 
     /// The parts of a lease at which renewals are sent and work is stopped.
     public struct Policy: Sendable, Hashable {
@@ -38,7 +38,7 @@ public struct LeaseTimeline: Sendable, Hashable {
         let stopOffset: Duration
         let cadence: Duration
         let validity: Duration
-        /// ``LeaseTimeline/renewalWindow`` in nanoseconds, at least 1.
+        /// `LeaseTimeline.renewalWindow` in nanoseconds, at least 1.
         let window: Int64
 
         /// Derives the durations.
@@ -57,7 +57,7 @@ public struct LeaseTimeline: Sendable, Hashable {
 
     /// What the holder has to do now.
     @_documentation(visibility: internal)
-    public enum Action: Sendable, Hashable {
+    package enum Action: Sendable, Hashable {
         /// Nothing until the given instant.
         case wait(until: Instant)
         /// Send a renewal.
@@ -70,28 +70,28 @@ public struct LeaseTimeline: Sendable, Hashable {
 
     /// The lease, which each renewal restarts.
     @_documentation(visibility: internal)
-    public var lease: Duration { self.spans.lease }
+    package var lease: Duration { self.spans.lease }
     /// The deadline until which the holder can rely on the lock.
     @_documentation(visibility: internal)
-    public var validUntil: Instant { self.end.clockInstant }
+    package var validUntil: Instant { self.end.clockInstant }
     /// The time at which the holder must stop its work unless a renewal is confirmed before.
     @_documentation(visibility: internal)
-    public var stopAt: Instant { self.stop.clockInstant }
+    package var stopAt: Instant { self.stop.clockInstant }
     /// The time of the next renewal.
     @_documentation(visibility: internal)
-    public var renewAt: Instant { self.renewal.clockInstant }
+    package var renewAt: Instant { self.renewal.clockInstant }
     /// Why the lease ended, or `nil` while it is valid.
     @_documentation(visibility: internal)
-    public private(set) var loss: LossReason?
+    package private(set) var loss: LossReason?
     /// The number of renewals with an unknown outcome since the last confirmed one.
     @_documentation(visibility: internal)
-    public private(set) var doubts = 0
+    package private(set) var doubts = 0
 
     /// How much earlier than ``renewAt`` a renewal can be sent, an eighth of the time between renewals.
     ///
     /// This allows many leases to be renewed together.
     @_documentation(visibility: internal)
-    public var renewalWindow: Duration { self.cadence / 8 }
+    package var renewalWindow: Duration { self.cadence / 8 }
 
     /// ``validUntil`` in the engine's form.
     package private(set) var end: LeaseInstant
@@ -109,7 +109,7 @@ public struct LeaseTimeline: Sendable, Hashable {
     ///   - requestedAt: The time at which the successful request was sent.
     ///   - policy: The fractions for renewals and the safety margin.
     @_documentation(visibility: internal)
-    public init(lease: Duration, requestedAt: Instant, policy: Policy = Policy()) {
+    package init(lease: Duration, requestedAt: Instant, policy: Policy = Policy()) {
         self.init(Spans(lease: lease, policy: policy), requestedAt: LeaseInstant(requestedAt))
     }
 
@@ -129,13 +129,13 @@ public struct LeaseTimeline: Sendable, Hashable {
     /// The allowance covers clocks that run at different speeds and the resolution of timers. It is the one in the
     /// description of Redlock (redis.io, "Distributed Locks with Redis").
     @_documentation(visibility: internal)
-    public static func validity(of lease: Duration) -> Duration {
+    package static func validity(of lease: Duration) -> Duration {
         lease - lease / 100 - .milliseconds(2)
     }
 
     /// Returns whether the holder can rely on the lock at an instant.
     @_documentation(visibility: internal)
-    public func isValid(at now: Instant) -> Bool { self.isValid(at: LeaseInstant(now)) }
+    package func isValid(at now: Instant) -> Bool { self.isValid(at: LeaseInstant(now)) }
 
     /// Returns whether the holder can rely on the lock at an instant.
     package func isValid(at now: LeaseInstant) -> Bool { self.loss == nil && now < self.end }
@@ -157,7 +157,7 @@ public struct LeaseTimeline: Sendable, Hashable {
     /// - Parameter now: The current time.
     /// - Returns: What to do.
     @_documentation(visibility: internal)
-    public mutating func action(at now: Instant) -> Action {
+    package mutating func action(at now: Instant) -> Action {
         guard self.loss == nil else { return .wait(until: now.advanced(by: self.lease)) }
         if now >= self.stopAt {
             self.loss = .deadline
@@ -179,7 +179,7 @@ public struct LeaseTimeline: Sendable, Hashable {
     ///   - sentAt: The time at which the renewal was sent.
     ///   - now: The current time.
     @_documentation(visibility: internal)
-    public mutating func renewalEnded(_ reply: RenewReply, sentAt: Instant, at now: Instant) {
+    package mutating func renewalEnded(_ reply: RenewReply, sentAt: Instant, at now: Instant) {
         guard self.loss == nil else { return }
         self.isRenewing = false
         if now >= self.validUntil {
@@ -208,7 +208,7 @@ public struct LeaseTimeline: Sendable, Hashable {
     ///
     /// - Parameter reason: The reason.
     @_documentation(visibility: internal)
-    public mutating func end(_ reason: LossReason) {
+    package mutating func end(_ reason: LossReason) {
         if self.loss == nil { self.loss = reason }
     }
 }

@@ -28,8 +28,7 @@
 /// - Each grant gets a fencing token that is higher than all previous tokens of the table.
 /// - A request that has ended (released, withdrawn or taken away by force) is remembered for a while. A late copy of
 ///   it gets the reply ``AcquireReply/finished``.
-@_documentation(visibility: internal)
-public struct LockTable: Sendable {
+package struct LockTable: Sendable {
     private struct Entry {
         var holders = LockHolders()
         var queue = LockQueue()
@@ -59,10 +58,10 @@ public struct LockTable: Sendable {
     /// Creates a table without holders.
     ///
     /// - Parameter lastToken: The first fencing token is higher than this one.
-    public init(lastToken: FencingToken = .zero) { self.lastToken = lastToken }
+    package init(lastToken: FencingToken = .zero) { self.lastToken = lastToken }
 
     /// The number of resources that are not free.
-    public var count: Int { self.entries.count }
+    package var count: Int { self.entries.count }
 
     /// Writes the record of a schedule; see ``JobStore/write(_:under:keptFor:)``.
     package mutating func write(
@@ -86,7 +85,7 @@ public struct LockTable: Sendable {
     ///   - signals: Receives the signals for other requests.
     /// - Returns: The state of the request.
     /// - Throws: ``LockError`` with code ``LockError/Code/limitReached`` when the queue is full.
-    public mutating func acquire(
+    package mutating func acquire(
         _ request: LockRequest,
         at now: Timestamp,
         signals: inout [StoreSignal]
@@ -130,7 +129,7 @@ public struct LockTable: Sendable {
     ///   - now: The time on the store's clock.
     ///   - signals: Receives the signals for other requests.
     /// - Returns: Whether the grant holds the lock.
-    public mutating func renew(
+    package mutating func renew(
         _ renewal: Renewal,
         at now: Timestamp,
         signals: inout [StoreSignal]
@@ -150,7 +149,7 @@ public struct LockTable: Sendable {
     ///   - now: The time on the store's clock.
     ///   - signals: Receives the signals for other requests.
     /// - Returns: Whether the grant held the lock.
-    public mutating func release(
+    package mutating func release(
         _ grant: GrantKey,
         at now: Timestamp,
         signals: inout [StoreSignal]
@@ -170,7 +169,7 @@ public struct LockTable: Sendable {
     ///   - now: The time on the store's clock.
     ///   - signals: Receives the signals for other requests.
     /// - Returns: Where the request was.
-    public mutating func withdraw(
+    package mutating func withdraw(
         _ request: GrantKey,
         at now: Timestamp,
         signals: inout [StoreSignal]
@@ -200,7 +199,7 @@ public struct LockTable: Sendable {
     ///   - now: The time on the store's clock.
     ///   - signals: Receives the signals for other requests.
     /// - Returns: The result.
-    public mutating func convert(
+    package mutating func convert(
         _ conversion: Conversion,
         at now: Timestamp,
         signals: inout [StoreSignal]
@@ -240,7 +239,7 @@ public struct LockTable: Sendable {
     ///   - now: The time on the store's clock.
     ///   - signals: Receives the signals for the holders.
     /// - Returns: The holders that were asked.
-    public mutating func revoke(
+    package mutating func revoke(
         _ resource: Resource,
         at now: Timestamp,
         signals: inout [StoreSignal]
@@ -266,7 +265,7 @@ public struct LockTable: Sendable {
     ///   - now: The time on the store's clock.
     ///   - signals: Receives the signals for the holders and the next waiter.
     /// - Returns: The previous holders.
-    public mutating func forceRelease(
+    package mutating func forceRelease(
         _ resource: Resource,
         at now: Timestamp,
         signals: inout [StoreSignal]
@@ -285,7 +284,7 @@ public struct LockTable: Sendable {
     }
 
     /// Returns the state of one resource at the given time.
-    public func status(of resource: Resource, at now: Timestamp) -> ResourceStatus {
+    package func status(of resource: Resource, at now: Timestamp) -> ResourceStatus {
         let entry = self.entries[resource] ?? Entry()
         let holds = entry.holders.all.filter { $0.expires > now }
         return ResourceStatus(
@@ -298,7 +297,7 @@ public struct LockTable: Sendable {
     }
 
     /// Returns one page of the resources that are not free, ordered by name.
-    public func survey(
+    package func survey(
         _ pattern: ResourcePattern,
         after cursor: SurveyPage.Cursor?,
         at now: Timestamp
@@ -319,7 +318,7 @@ public struct LockTable: Sendable {
     ///   - owner: The owner.
     ///   - now: The time on the store's clock.
     /// - Returns: The resources, at most ``Limits/maximumWaitGraph``.
-    public func waits(of owner: OwnerID, at now: Timestamp) -> [ResourceStatus] {
+    package func waits(of owner: OwnerID, at now: Timestamp) -> [ResourceStatus] {
         var waits: [OwnerID: [Resource]] = [:]
         for (resource, entry) in self.entries {
             for wait in entry.queue.all { waits[wait.request.owner, default: []].append(resource) }
@@ -338,7 +337,7 @@ public struct LockTable: Sendable {
     /// - Parameters:
     ///   - now: The time on the store's clock.
     ///   - signals: Receives the signals for other requests.
-    public mutating func expire(at now: Timestamp, signals: inout [StoreSignal]) {
+    package mutating func expire(at now: Timestamp, signals: inout [StoreSignal]) {
         self.jobs.expire(at: now)
         for resource in Array(self.entries.keys) {
             let entry = self.settled(resource, at: now, signals: &signals)

@@ -5,12 +5,11 @@
 /// Each pause is a random duration between the base and three times the previous pause, so that many clients that
 /// failed at the same time do not retry at the same time (Marc Brooker, "Exponential Backoff and Jitter", AWS
 /// Architecture Blog, 2015).
-@_documentation(visibility: internal)
-public struct RetrySchedule: Sendable, Hashable {
+package struct RetrySchedule: Sendable, Hashable {
     /// The shortest pause.
-    public let base: Duration
+    package let base: Duration
     /// The longest pause.
-    public let cap: Duration
+    package let cap: Duration
     private var last: Duration
 
     /// Creates a schedule.
@@ -18,7 +17,7 @@ public struct RetrySchedule: Sendable, Hashable {
     /// - Parameters:
     ///   - base: The shortest pause; above zero.
     ///   - cap: The longest pause; not shorter than the base.
-    public init(base: Duration, cap: Duration) {
+    package init(base: Duration, cap: Duration) {
         precondition(base > .zero && cap >= base, "a retry schedule needs 0 < base <= cap")
         self.base = base
         self.cap = cap
@@ -29,7 +28,7 @@ public struct RetrySchedule: Sendable, Hashable {
     ///
     /// - Parameter generator: The random number generator.
     /// - Returns: A duration between the base and the cap.
-    public mutating func next(using generator: inout some RandomNumberGenerator) -> Duration {
+    package mutating func next(using generator: inout some RandomNumberGenerator) -> Duration {
         let low = self.base.nanoseconds
         let high = max(
             low,
@@ -42,7 +41,7 @@ public struct RetrySchedule: Sendable, Hashable {
     /// Starts again with the base.
     ///
     /// Call it after a success.
-    public mutating func reset() { self.last = self.base }
+    package mutating func reset() { self.last = self.base }
 }
 
 extension RetrySchedule {

@@ -37,7 +37,7 @@ public struct WaitForGraph: Sendable {
     /// Creates the graph from the states of resources.
     ///
     /// - Parameter resources: The states, read at the same time. If a resource appears twice, the last state is used.
-    public init(_ resources: [ResourceStatus]) { self.init(stores: [resources]) }
+    package init(_ resources: [ResourceStatus]) { self.init(stores: [resources]) }
 
     /// Creates the graph from the states of resources in several stores.
     ///
@@ -73,7 +73,7 @@ public struct WaitForGraph: Sendable {
     }
 
     /// All pairs of a waiting request and another one that it waits for.
-    public var edges: [Edge] {
+    package var edges: [Edge] {
         self.nodes.indices.flatMap { index in
             self.needs[index].edges(among: self.needs).map { edge in
                 Edge(from: self.nodes[index], to: self.nodes[edge.node], grant: edge.grant)

@@ -77,7 +77,7 @@ extension AsyncCache {
     /// Removes keys from the cache of all processes.
     ///
     /// Needs one round trip for ``CacheLimits/maximumBatch`` keys. The tier keeps a small tombstone for each key,
-    /// whether it was there or not, for an hour and a minute: longer than any load (``CacheLimits/longestLoad``).
+    /// whether it was there or not, for an hour and a minute: longer than any load (`CacheLimits.longestLoad`).
     ///
     /// - Parameter keys: The keys.
     /// - Throws: As ``remove(_:)-(Self.Key)``.

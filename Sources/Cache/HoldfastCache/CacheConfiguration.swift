@@ -44,8 +44,8 @@ public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sen
 
     /// The group of a key for statistics, such as a tenant.
     ///
-    /// The first ``CacheLimits/maximumGroups`` groups are counted; the keys of further groups count as
-    /// ``CacheLimits/otherGroup``. Called without a lock on each read, which makes a hit some tenths of a microsecond
+    /// The first `CacheLimits.maximumGroups` groups are counted; the keys of further groups count as
+    /// `CacheLimits.otherGroup`. Called without a lock on each read, which makes a hit some tenths of a microsecond
     /// slower. `nil`, the default, costs nothing; a ``MemoryProfile`` then groups keys by their first part.
     public var group: (@Sendable (Key) -> String)?
 

@@ -182,7 +182,7 @@ public final class CacheService: Sendable {
     /// Creates a cache in the memory of this process.
     ///
     /// - Parameters:
-    ///   - name: The name, unique in this service: 1 to ``CacheLimits/maximumNamespace`` bytes.
+    ///   - name: The name, unique in this service: 1 to `CacheLimits.maximumNamespace` bytes.
     ///   - value: The type of values.
     ///   - key: The type of keys.
     ///   - configure: Changes the default configuration.

@@ -60,7 +60,7 @@ extension CacheService {
     /// Creates a cache that is shared with other processes.
     ///
     /// - Parameters:
-    ///   - name: The name, the same in all processes: 1 to ``CacheLimits/maximumNamespace`` bytes.
+    ///   - name: The name, the same in all processes: 1 to `CacheLimits.maximumNamespace` bytes.
     ///   - value: The type of values.
     ///   - key: The type of keys.
     ///   - codec: Encodes values; the same in all processes.
@@ -106,7 +106,7 @@ extension CacheService {
     /// Creates a cache that is shared with other processes and stores values as JSON.
     ///
     /// - Parameters:
-    ///   - name: The name, the same in all processes: 1 to ``CacheLimits/maximumNamespace`` bytes.
+    ///   - name: The name, the same in all processes: 1 to `CacheLimits.maximumNamespace` bytes.
     ///   - value: The type of values.
     ///   - key: The type of keys.
     ///   - configure: Changes the default configuration.

@@ -1,4 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
 
-// Exports `TLSSettings`.
+// The files of this module and its tests use `TLSSettings` and the connection.
 @_exported public import HoldfastConnection

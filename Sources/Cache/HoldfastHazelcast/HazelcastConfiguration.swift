@@ -1,57 +1,57 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
-public import HoldfastConnection
+package import HoldfastCache
+package import HoldfastConnection
 import HoldfastCore
 import HoldfastSystem
-public import NIOCore
+package import NIOCore
 
 /// The addresses of members of a Hazelcast cluster, and the options of a connection.
 ///
 /// The description never contains the password.
-public struct HazelcastConfiguration: Sendable {
+package struct HazelcastConfiguration: Sendable {
     /// A member of the cluster.
-    public struct Member: Sendable, Hashable {
+    package struct Member: Sendable, Hashable {
         /// The default port of Hazelcast.
-        public static let defaultPort = 5701
+        package static let defaultPort = 5701
 
         /// The host name or address.
-        public var host: String
+        package var host: String
         /// The port.
-        public var port: Int
+        package var port: Int
 
         /// Creates an address.
-        public init(host: String, port: Int = Member.defaultPort) {
+        package init(host: String, port: Int = Member.defaultPort) {
             self.host = host
             self.port = port
         }
     }
 
     /// Members of the cluster; the client uses one of them at a time.
-    public var members: [Member]
+    package var members: [Member]
     /// The name of the cluster; the default is that of Hazelcast.
-    public var cluster = "dev"
+    package var cluster = "dev"
     /// The map of the entries.
-    public var map = "holdfast"
+    package var map = "holdfast"
     /// The user; `nil` for a cluster without logins.
-    public var user: String?
+    package var user: String?
     /// The password of the user.
-    public var password: String?
+    package var password: String?
     /// The timeout of a round trip, from 10 ms to 60 s.
-    public var timeout: Duration = .seconds(2)
+    package var timeout: Duration = .seconds(2)
     /// The TLS settings; `nil` for unencrypted connections, unless ``secure`` is set.
-    public var tls: TLSSettings?
+    package var tls: TLSSettings?
     /// The time of silence after which TCP probes the server, from 1 s to 2 h; `nil` for no probes.
-    public var keepAlive: Duration? = KeepAlive.standard
+    package var keepAlive: Duration? = KeepAlive.standard
     /// Adds handlers of your own for TLS to the pipeline of a new connection, instead of ``tls``.
     ///
     /// The second argument is the host name of the member. The function is called on the event loop of the channel.
-    public var secure: (@Sendable (any Channel, String) throws -> Void)?
+    package var secure: (@Sendable (any Channel, String) throws -> Void)?
 
     /// Creates a configuration with defaults for all other settings.
     ///
     /// - Parameter members: Members of the cluster.
-    public init(members: [Member]) { self.members = members }
+    package init(members: [Member]) { self.members = members }
 
     /// Creates a configuration from a URL.
     ///
@@ -61,7 +61,7 @@ public struct HazelcastConfiguration: Sendable {
     ///
     /// - Parameter url: The URL. Errors never quote it, because it may contain a password.
     /// - Throws: `CacheError` with code `invalidArgument` if the URL is invalid.
-    public init(url: String) throws(CacheError) {
+    package init(url: String) throws(CacheError) {
         let form = "write hazelcast://[user:password@]host[:port][,host[:port]…][?cluster=NAME&map=NAME]"
         let parts = try ServerURL(url) { Self.invalid("\($0); \(form)") }
         let (path, login) = try (parts.path(), parts.login())
@@ -87,7 +87,7 @@ public struct HazelcastConfiguration: Sendable {
     /// Checks the settings.
     ///
     /// - Throws: `CacheError` with code `invalidArgument` if a setting is out of its range.
-    public func check() throws(CacheError) {
+    package func check() throws(CacheError) {
         guard !self.members.isEmpty, self.members.allSatisfy({ !$0.host.isEmpty && (1...65_535).contains($0.port) })
         else {
             throw Self.invalid("it needs a member with a host and a port from 1 to 65535")
@@ -116,11 +116,11 @@ extension HazelcastConfiguration: TransportConfiguration {
 
 extension HazelcastConfiguration: CustomStringConvertible, CustomReflectable {
     /// The URL without login and settings.
-    public var description: String {
+    package var description: String {
         let addresses = self.members.map { $0.host.contains(":") ? "[\($0.host)]:\($0.port)" : "\($0.host):\($0.port)" }
         return "\(self.tls == nil ? "hazelcast" : Self.secureScheme)://\(addresses.joined(separator: ","))"
     }
 
     /// Contains only the description, so that `dump` does not show the password.
-    public var customMirror: Mirror { Mirror(self, children: ["address": self.description]) }
+    package var customMirror: Mirror { Mirror(self, children: ["address": self.description]) }
 }

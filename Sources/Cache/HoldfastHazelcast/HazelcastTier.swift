@@ -32,7 +32,7 @@ package import HoldfastKeyValue
 /// - On early members of version 4, a map with `statistics-enabled=false` is refused.
 public final class HazelcastTier: CacheTier, CountingTier {
     /// The address and options of the cluster.
-    public let configuration: HazelcastConfiguration
+    package let configuration: HazelcastConfiguration
     private let map: HazelcastMap
     private let tier: KeyValueTier
 
@@ -54,11 +54,11 @@ public final class HazelcastTier: CacheTier, CountingTier {
     /// - Parameter configuration: The address and options of the cluster.
     /// - Throws: `CacheError` with code `invalidArgument` if a setting is out of its range, a file that it names cannot be
     ///   used, or the build lacks the trait for it.
-    public convenience init(_ configuration: HazelcastConfiguration) throws(CacheError) {
+    package convenience init(_ configuration: HazelcastConfiguration) throws(CacheError) {
         try self.init(configuration, clock: ServerClock())
     }
 
-    /// Creates a tier from a URL; see ``HazelcastConfiguration/init(url:)``.
+    /// Creates a tier from a URL; `Docs/Stores/OtherTiers.md` has its settings.
     ///
     /// - Parameter url: The URL. Errors never quote it.
     /// - Throws: `CacheError` with code `invalidArgument` if the URL is invalid.

@@ -22,7 +22,7 @@ import Synchronization
 /// If nothing is at a key, and this process does not remember a read there, a conditional write is accepted only by a
 /// server that has never evicted an item.
 ///
-/// **Several servers** have the keys that ``MemcachedConfiguration/placement`` gives them. All processes need the same
+/// **Several servers** have the keys that `MemcachedConfiguration.placement` gives them. All processes need the same
 /// list. While a server is down, calls for its keys fail, and the other keys are not affected. The generations of a
 /// namespace are on one server; without it, keys of the namespace can only be removed.
 ///
@@ -70,7 +70,7 @@ public final class MemcachedTier: CacheTier {
     /// Empty, so that no message is ignored: processes that share entries may spell and order their servers differently.
     public let keyspace = ""
     /// The connections.
-    public let client: MemcachedClient
+    package let client: MemcachedClient
 
     let clock = ContinuousClock()
     let state = Mutex(State())
@@ -85,7 +85,7 @@ public final class MemcachedTier: CacheTier {
     /// Keys start with the prefix of the configuration, followed by ``defaultPrefix``.
     ///
     /// - Parameter client: The connections.
-    public init(_ client: MemcachedClient) {
+    package init(_ client: MemcachedClient) {
         self.client = client
         self.prefix = client.configuration.prefix + Self.defaultPrefix
         let names = client.ring.nodes.map { "server '\($0.name)'" }
@@ -94,7 +94,7 @@ public final class MemcachedTier: CacheTier {
 
     /// Creates a tier with its own connections, without connecting yet.
     ///
-    /// - Parameter url: A URL as for ``MemcachedConfiguration/init(url:)``. Errors never quote it.
+    /// - Parameter url: A URL as for `MemcachedConfiguration.init(url:)`. Errors never quote it.
     /// - Throws: `CacheError` with code `invalidArgument` if the URL is invalid.
     public convenience init(url: String) throws(CacheError) {
         let client: MemcachedClient

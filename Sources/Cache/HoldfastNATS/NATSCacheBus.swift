@@ -47,7 +47,7 @@ public final class NATSCacheBus: CacheBus {
     private static let pollInterval: Duration = .milliseconds(20)
 
     /// The address and options of the servers.
-    public let configuration: NATSConfiguration
+    package let configuration: NATSConfiguration
     private let connection: Connection
     private let subscribers = BusSubscribers()
     private let state: Mutex<State>
@@ -57,7 +57,7 @@ public final class NATSCacheBus: CacheBus {
     /// - Parameter configuration: The address and options of the servers.
     /// - Throws: `CacheError` with code `invalidArgument` if a setting is out of its range, a file that it names cannot be
     ///   used, or the build lacks the trait for it.
-    public init(_ configuration: NATSConfiguration) throws(CacheError) {
+    package init(_ configuration: NATSConfiguration) throws(CacheError) {
         try configuration.check()
         self.configuration = configuration
         var options = try configuration.connectionOptions()
@@ -66,7 +66,7 @@ public final class NATSCacheBus: CacheBus {
         self.state = Mutex(State(session: Session(configuration, now: .now())))
     }
 
-    /// Creates a bus from a URL; see ``NATSConfiguration/init(url:)``.
+    /// Creates a bus from a URL; `Docs/Stores/OtherTiers.md` has its settings.
     ///
     /// - Parameter url: The URL. Errors never quote it.
     /// - Throws: `CacheError` with code `invalidArgument` if the URL is invalid.

@@ -10,7 +10,7 @@ package import HoldfastKeyValue
 /// let caches = try CacheService(tier: try NATSCacheTier(url: url), bus: try NATSCacheBus(url: url))
 /// ```
 ///
-/// A missing bucket is created in the memory of the servers, unless ``NATSConfiguration/storesOnDisk`` is set. When it is
+/// A missing bucket is created in the memory of the servers, unless `NATSConfiguration.storesOnDisk` is set. When it is
 /// full, it drops the items that were written first, and a value whose load began before those is not stored. The
 /// loss of the bucket costs loads, and never makes a removed or invalidated value valid again.
 ///
@@ -21,7 +21,7 @@ package import HoldfastKeyValue
 /// - `holdfast cache ls` and `stats` read the whole bucket.
 public final class NATSCacheTier: CacheTier, CountingTier {
     /// The address and options of the servers.
-    public let configuration: NATSConfiguration
+    package let configuration: NATSConfiguration
     private let bucket: NATSBucket
     private let tier: KeyValueTier
 
@@ -41,11 +41,11 @@ public final class NATSCacheTier: CacheTier, CountingTier {
     /// - Parameter configuration: The address and options of the servers.
     /// - Throws: `CacheError` with code `invalidArgument` if a setting is out of its range, a file that it names cannot be
     ///   used, or the build lacks the trait for it.
-    public convenience init(_ configuration: NATSConfiguration) throws(CacheError) {
+    package convenience init(_ configuration: NATSConfiguration) throws(CacheError) {
         try self.init(configuration, clock: ServerClock())
     }
 
-    /// Creates a tier from a URL; see ``NATSConfiguration/init(url:)``.
+    /// Creates a tier from a URL; `Docs/Stores/OtherTiers.md` has its settings.
     ///
     /// - Parameter url: The URL. Errors never quote it.
     /// - Throws: `CacheError` with code `invalidArgument` if the URL is invalid.

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
-public import HoldfastConnection
+package import HoldfastCache
+package import HoldfastConnection
 import HoldfastCore
 import HoldfastSystem
-public import NIOCore
+package import NIOCore
 
 /// The addresses of NATS servers, and the options of a connection.
 ///
@@ -23,31 +23,31 @@ public import NIOCore
 ///
 /// **Credentials.** The client signs a nonce, and never sends the seed. A missing or damaged file is an error when the
 /// tier or bus is created.
-public struct NATSConfiguration: Sendable {
+package struct NATSConfiguration: Sendable {
     /// A server.
-    public struct Server: Sendable, Hashable, CustomStringConvertible {
+    package struct Server: Sendable, Hashable, CustomStringConvertible {
         /// The default port of NATS.
-        public static let defaultPort = 4222
+        package static let defaultPort = 4222
 
         /// The host name or address.
-        public var host: String
+        package var host: String
         /// The port.
-        public var port: Int
+        package var port: Int
 
         /// Creates an address.
-        public init(host: String, port: Int = Server.defaultPort) {
+        package init(host: String, port: Int = Server.defaultPort) {
             self.host = host
             self.port = port
         }
 
         /// `host:port`.
-        public var description: String {
+        package var description: String {
             self.host.contains(":") ? "[\(self.host)]:\(self.port)" : "\(self.host):\(self.port)"
         }
     }
 
     /// How a client proves who it is.
-    public enum Login: Sendable, Hashable {
+    package enum Login: Sendable, Hashable {
         /// A user and a password.
         case password(user: String, password: String)
         /// A token.
@@ -55,52 +55,52 @@ public struct NATSConfiguration: Sendable {
     }
 
     /// The servers of one cluster; the client uses one of them at a time.
-    public var servers: [Server]
+    package var servers: [Server]
     /// The login; `nil` for none.
-    public var login: Login?
+    package var login: Login?
     /// A credentials file with the JWT and the NKey seed of a user; `nil` for none.
     ///
     /// It is read again for each connection, and needs the package trait `Encryption`.
-    public var credentialsFile: String?
+    package var credentialsFile: String?
     /// Whether the client also uses the servers that the cluster announces.
-    public var discoversServers = true
+    package var discoversServers = true
     /// The subject of the messages.
     ///
     /// Each group of processes that share entries needs one of its own.
-    public var subject: String
+    package var subject: String
     /// The key-value bucket of a ``NATSCacheTier``.
-    public var bucket = "holdfast"
+    package var bucket = "holdfast"
     /// The size of the bucket in bytes, if the tier has to create it.
-    public var bucketSize = 256 << 20
+    package var bucketSize = 256 << 20
     /// The number of servers that keep the bucket, if the tier has to create it: 1 to 5.
-    public var replicas = 1
+    package var replicas = 1
     /// Whether the bucket is on disk instead of in memory, if the tier has to create it.
     ///
     /// A power failure of the servers can then undo the last removals.
-    public var storesOnDisk = false
+    package var storesOnDisk = false
     /// Whether the tier creates a bucket that is missing.
-    public var createsBucket = true
+    package var createsBucket = true
     /// The timeout for a connection and for a message.
-    public var timeout: Duration
+    package var timeout: Duration
     /// The TLS settings; `nil` for unencrypted connections, unless ``secure`` is set.
-    public var tls: TLSSettings?
+    package var tls: TLSSettings?
     /// The time of silence after which TCP probes the server, from 1 s to 2 h; `nil` for no probes.
-    public var keepAlive: Duration? = KeepAlive.standard
+    package var keepAlive: Duration? = KeepAlive.standard
     /// Adds handlers of your own for TLS to the pipeline of a new connection, instead of ``tls``.
     ///
     /// The second argument is the host name of the server. The function is called on the event loop of the channel, after
     /// the server has sent its first line.
-    public var secure: (@Sendable (any Channel, String) throws -> Void)?
+    package var secure: (@Sendable (any Channel, String) throws -> Void)?
 
     /// The default of ``subject``.
-    public static let defaultSubject = "holdfast.cache"
+    package static let defaultSubject = "holdfast.cache"
     /// The range of ``timeout``.
-    public static let timeouts: ClosedRange<Duration> = .milliseconds(10) ... .seconds(60)
+    package static let timeouts: ClosedRange<Duration> = .milliseconds(10) ... .seconds(60)
 
     /// Creates a configuration with defaults for all other settings.
     ///
     /// - Parameter servers: The servers.
-    public init(servers: [Server] = [Server(host: "127.0.0.1")]) {
+    package init(servers: [Server] = [Server(host: "127.0.0.1")]) {
         self.servers = servers
         self.subject = Self.defaultSubject
         self.timeout = .seconds(2)
@@ -118,7 +118,7 @@ public struct NATSConfiguration: Sendable {
     ///
     /// - Parameter url: The URL. Errors never quote it, because it may contain a password.
     /// - Throws: `CacheError` with code `invalidArgument` if the URL is invalid.
-    public init(url: String) throws(CacheError) {
+    package init(url: String) throws(CacheError) {
         let form = "write nats://[user:password@]host[:port][,host[:port]…]"
         var settings: [URLSetting] = []
         self.init(servers: [])
@@ -175,7 +175,7 @@ public struct NATSConfiguration: Sendable {
     /// Checks the settings.
     ///
     /// - Throws: `CacheError` with code `invalidArgument` if a setting is out of its range.
-    public func check() throws(CacheError) {
+    package func check() throws(CacheError) {
         guard !self.servers.isEmpty, self.servers.allSatisfy({ !$0.host.isEmpty && (1...65_535).contains($0.port) })
         else {
             throw Self.invalid("it needs a server with a host and a port from 1 to 65535")
@@ -235,13 +235,13 @@ extension NATSConfiguration: TransportConfiguration {
 
 extension NATSConfiguration: CustomStringConvertible, CustomDebugStringConvertible, CustomReflectable {
     /// The URL without login and settings.
-    public var description: String {
+    package var description: String {
         "\(self.tls == nil ? "nats" : Self.secureScheme)://\(self.servers.map(\.description).joined(separator: ","))"
     }
 
     /// The same as ``description``.
-    public var debugDescription: String { self.description }
+    package var debugDescription: String { self.description }
 
     /// Contains only the description, so that `dump` does not show the password.
-    public var customMirror: Mirror { Mirror(self, children: ["address": self.description]) }
+    package var customMirror: Mirror { Mirror(self, children: ["address": self.description]) }
 }

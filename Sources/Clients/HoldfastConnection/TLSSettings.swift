@@ -11,9 +11,9 @@
 ///
 /// For keys in memory, use a URL without TLS, and let the configuration's `secure` add an `NIOSSLClientHandler` to
 /// `channel.pipeline.syncOperations`.
-public struct TLSSettings: Sendable, Hashable {
+package struct TLSSettings: Sendable, Hashable {
     /// How the certificate of the server is verified.
-    public enum Verification: String, Sendable, Hashable {
+    package enum Verification: String, Sendable, Hashable {
         /// The certificate must be signed by a trusted authority, and be valid for the name or the address of the server.
         case full
         /// The certificate is not verified.
@@ -23,18 +23,18 @@ public struct TLSSettings: Sendable, Hashable {
     }
 
     /// A PEM file with the trusted certificates; `nil` for those of the system.
-    public var authorityFile: String?
+    package var authorityFile: String?
     /// A PEM file with the client certificate and its chain, if the server requires one.
-    public var certificateFile: String?
+    package var certificateFile: String?
     /// A PEM file with the private key of the client certificate; `nil` if it is in ``certificateFile``.
-    public var keyFile: String?
+    package var keyFile: String?
     /// The server name to send (SNI) and to verify in the certificate; `nil` for the host of the server.
-    public var serverName: String?
+    package var serverName: String?
     /// How the certificate of the server is verified.
-    public var verification = Verification.full
+    package var verification = Verification.full
 
     /// Creates settings that verify the server against the authorities of the system.
-    public init() {}
+    package init() {}
 
     /// The names of the settings in a URL.
     package static let names = ["ca", "cert", "key", "sni", "verify"]

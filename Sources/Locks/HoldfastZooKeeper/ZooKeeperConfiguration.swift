@@ -106,20 +106,20 @@ public struct ZooKeeperConfiguration: Sendable, Hashable {
     /// The shortest session that is accepted in place of ``defaultSessionTimeout``.
     private static let shortestDefaultSession: Duration = .seconds(10)
     /// The tick in the sample configuration of ZooKeeper's documentation.
-    public static let usualTick: Duration = .seconds(2)
+    package static let usualTick: Duration = .seconds(2)
     /// The tick of servers whose configuration sets none (`ZooKeeperServer.DEFAULT_TICK_TIME`).
     public static let defaultTick: Duration = .seconds(3)
     /// The valid range of ``sessionTimeout``.
     ///
     /// The timeout must also be at least three ticks. Servers have limits of their own, by default 2 to 20 of their
     /// ticks.
-    public static let sessionTimeouts: ClosedRange<Duration> = .milliseconds(400) ... .seconds(600)
+    package static let sessionTimeouts: ClosedRange<Duration> = .milliseconds(400) ... .seconds(600)
     /// The default of ``timeout``.
     public static let defaultTimeout: Duration = .seconds(5)
     /// The valid range of ``timeout``.
-    public static let timeouts: ClosedRange<Duration> = .milliseconds(10) ... .seconds(60)
+    package static let timeouts: ClosedRange<Duration> = .milliseconds(10) ... .seconds(60)
     /// The maximum number of servers; an ensemble has three to seven voters, and can have observers.
-    public static let maximumServers = 64
+    package static let maximumServers = 64
 
     /// Creates a configuration with default settings.
     ///

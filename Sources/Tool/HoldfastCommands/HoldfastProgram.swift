@@ -6,12 +6,12 @@ import HoldfastCore
 import HoldfastSystem
 
 /// The program `holdfast`.
-public enum HoldfastProgram {
+package enum HoldfastProgram {
     /// The version of this release.
     package static let version = Release.version
 
     /// Runs the command in the arguments, and ends the process.
-    public static func main() async -> Never {
+    package static func main() async -> Never {
         ServeCommand.replaceProcessIfWanted()
         SignalRelay.shared.start()
         var arguments = Array(CommandLine.arguments.dropFirst())

@@ -3,22 +3,22 @@
 /// Decides which of several servers has a key.
 ///
 /// All clients that share keys need the same nodes, in the same order, and the same placement.
-public struct ServerRing: Sendable, Hashable {
+package struct ServerRing: Sendable, Hashable {
     /// A server as the ring knows it.
-    public struct Node: Sendable, Hashable {
+    package struct Node: Sendable, Hashable {
         /// The name, from which the keys of the server follow.
         ///
         /// A server keeps its keys when its address changes, but not when its name does.
-        public let name: String
+        package let name: String
         /// The share of the keys beside the other servers.
-        public let weight: Int
+        package let weight: Int
 
         /// Creates a node.
         ///
         /// - Parameters:
         ///   - name: The name. Placements of other libraries need theirs, which is `host:port`.
         ///   - weight: The share of the keys, from 1 to 100.
-        public init(_ name: String, weight: Int = 1) {
+        package init(_ name: String, weight: Int = 1) {
             self.name = name
             self.weight = weight
         }
@@ -28,7 +28,7 @@ public struct ServerRing: Sendable, Hashable {
     ///
     /// All but ``rendezvous`` are those of other libraries, for servers that are shared with them. Only ``rendezvous``
     /// and ``ketama`` use weights.
-    public enum Placement: String, Sendable, Hashable, CaseIterable {
+    package enum Placement: String, Sendable, Hashable, CaseIterable {
         /// Each key goes to the server with the highest hash of name and key.
         ///
         /// When a server is added, it takes over its share of keys, and all others stay where they are.
@@ -57,14 +57,12 @@ public struct ServerRing: Sendable, Hashable {
     }
 
     /// The range of weights.
-    public static let weights = 1...100
+    package static let weights = 1...100
 
     /// The servers.
-    @_documentation(visibility: internal)
-    public let nodes: [Node]
+    package let nodes: [Node]
     /// The rule.
-    @_documentation(visibility: internal)
-    public let placement: Placement
+    package let placement: Placement
     /// The points of the servers on the ring, in order, for placements with a ring.
     private let points: [Point]
     /// A hash for each share of each server, for ``Placement/rendezvous``.
@@ -75,8 +73,7 @@ public struct ServerRing: Sendable, Hashable {
     /// - Parameters:
     ///   - nodes: The servers, with different names. Weights outside ``weights`` count as the nearest one inside.
     ///   - placement: The rule.
-    @_documentation(visibility: internal)
-    public init(_ nodes: [Node], placement: Placement = .rendezvous) {
+    package init(_ nodes: [Node], placement: Placement = .rendezvous) {
         self.nodes = nodes.map { node in
             Node(node.name, weight: min(max(node.weight, Self.weights.lowerBound), Self.weights.upperBound))
         }
@@ -92,8 +89,7 @@ public struct ServerRing: Sendable, Hashable {
     ///
     /// - Parameter key: The key.
     /// - Returns: The index of the server in ``nodes``; 0 if there is none.
-    @_documentation(visibility: internal)
-    public func index(of key: String) -> Int {
+    package func index(of key: String) -> Int {
         guard self.nodes.count > 1 else { return 0 }
         switch self.placement {
         case .rendezvous: return self.highest(for: PlacementHash.mixed(FNV1a.hash(key.utf8)))

@@ -12,7 +12,7 @@ public import Foundation
 /// not `description`. Equal keys share one entry in a shared tier, also when their strings use different Unicode forms
 /// (`é` as one scalar or two).
 public protocol CacheKey: Hashable, Sendable {
-    /// The text of the key; at most ``CacheLimits/maximumKey`` bytes in a shared tier.
+    /// The text of the key; at most `CacheLimits.maximumKey` bytes in a shared tier.
     var cacheKey: String { get }
 
     /// Creates a key from its text; returns `nil` when the text is not that of a key.

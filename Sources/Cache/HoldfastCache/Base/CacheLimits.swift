@@ -5,15 +5,15 @@ package import HoldfastCore
 /// The limits of caches.
 public enum CacheLimits {
     /// The maximum length of a key in a shared tier, in bytes.
-    public static let maximumKey = 1024
+    package static let maximumKey = 1024
     /// The maximum length of a namespace, in bytes.
-    public static let maximumNamespace = 128
+    package static let maximumNamespace = 128
     /// The maximum length of a tag, in bytes.
-    public static let maximumTag = 128
+    package static let maximumTag = 128
     /// The maximum number of tags of an entry.
     ///
     /// Each read of an entry checks all of its tags.
-    public static let maximumTags = 32
+    package static let maximumTags = 32
     /// The maximum number of keys in one call of a tier.
     ///
     /// Longer commands would delay other clients of the server.
@@ -21,40 +21,40 @@ public enum CacheLimits {
     /// The maximum number of groups with statistics of their own.
     ///
     /// Each group is a series of every metric.
-    public static let maximumGroups = 64
+    package static let maximumGroups = 64
     /// The group of all keys beyond ``maximumGroups``.
-    public static let otherGroup = "other"
+    package static let otherGroup = "other"
     /// The maximum number of scheduled invalidations of a cache.
-    public static let maximumScheduled = 1024
+    package static let maximumScheduled = 1024
     /// The maximum number of keys of a cache whose removal has failed and is repeated.
     ///
     /// More count as an invalidation of the prefix that they share, which can be empty.
-    public static let maximumPendingKeys = 10_000
+    package static let maximumPendingKeys = 10_000
     /// The same for tags and prefixes.
     ///
     /// More count as an invalidation of everything, or for the change feed of PostgreSQL of their table.
-    public static let maximumPendingScopes = 10_000
+    package static let maximumPendingScopes = 10_000
     /// The maximum length of a message on a bus, in bytes.
     ///
     /// Instead of a longer message, the other processes are told to check their entries against the tier.
-    public static let maximumMessage = 32 * 1024
+    package static let maximumMessage = 32 * 1024
     /// The maximum number of prefixes whose invalidations are remembered one by one.
     ///
     /// A further one is shortened until it replaces another, at worst to the empty prefix of everything. In a
     /// `PythonCacheTier` it invalidates everything. A prefix is remembered for up to 31 days.
-    public static let maximumPrefixes = 64
+    package static let maximumPrefixes = 64
     /// The default limit for a value in a shared tier, in bytes.
     ///
     /// It is checked before a value is decoded, because decoding can take twenty times as much memory.
-    public static let defaultMaximumValue = 1 << 20
+    package static let defaultMaximumValue = 1 << 20
     /// The largest value that ``CacheConfiguration/maximumSharedValue`` may allow, in bytes.
     ///
     /// Larger values would delay other clients of the server.
-    public static let largestValue = 8 << 20
+    package static let largestValue = 8 << 20
     /// The maximum TTL of an entry in a shared tier, stale time included.
-    public static let longestLife: Duration = .seconds(30 * 24 * 60 * 60)
+    package static let longestLife: Duration = .seconds(30 * 24 * 60 * 60)
     /// How long a tier keeps the generation of an invalidation at most: longer than the TTL of any entry.
-    public static let markLife: Duration = .seconds(31 * 24 * 60 * 60)
+    package static let markLife: Duration = .seconds(31 * 24 * 60 * 60)
     /// The number of attempts to change one entry of a tier that others change at the same time.
     package static let maximumAttempts = 100
     /// The number of attempts when a tier switches to another store meanwhile.
@@ -78,7 +78,7 @@ public enum CacheLimits {
     /// How long a load waits for a response of the lock service, unless the tier has a timeout of its own.
     static let longestWait: Duration = .seconds(1)
     /// The longest ``CacheOptions/hardTimeout``.
-    public static let longestLoad: Duration = .seconds(60 * 60)
+    package static let longestLoad: Duration = .seconds(60 * 60)
     /// How long a removal blocks writes of values that were loaded before it: longer than any load takes.
     package static let tombstoneTTL: Duration = longestLoad + .seconds(60)
     /// How long after its timeout the write of a load can still reach the tier.

@@ -63,7 +63,7 @@ public struct MemoryProfile: Sendable, Hashable {
     ///
     /// ``MemorySized`` says which parts these are, and how to count them.
     public var incomplete: Int
-    /// The ``CacheLimits/maximumGroups`` groups with the most bytes, and then ``CacheLimits/otherGroup`` with the rest.
+    /// The `CacheLimits.maximumGroups` groups with the most bytes, and then `CacheLimits.otherGroup` with the rest.
     public var groups: [Group]
     /// The largest of the entries that were measured, the largest first.
     ///

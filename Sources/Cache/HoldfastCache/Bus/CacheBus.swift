@@ -36,7 +36,7 @@ public protocol CacheBus: Sendable {
 
     /// Sends a message to all subscribers, including this process.
     ///
-    /// - Parameter message: The message, at most ``CacheLimits/maximumMessage`` bytes.
+    /// - Parameter message: The message, at most `CacheLimits.maximumMessage` bytes.
     /// - Throws: ``CacheError``; it is unknown then whether the message was delivered.
     func publish(_ message: [UInt8]) async throws
 

@@ -6,13 +6,13 @@
 ///
 /// This is the order of `volatile-ttl` in Redis, but exact instead of sampled. Insertions and removals take O(log n),
 /// hits O(1).
-public struct ExpiryPolicy: EvictionPolicy {
+package struct ExpiryPolicy: EvictionPolicy {
     private static let mortal = SlotNode.listed + 1
 
     /// The maximum total weight.
-    public let capacity: Int
+    package let capacity: Int
     /// The total weight of the entries, without pinned ones.
-    public var weight: Int { self.immortal.list.weight + self.mortalWeight }
+    package var weight: Int { self.immortal.list.weight + self.mortalWeight }
 
     /// The entries without a deadline, and the nodes of all entries.
     private var immortal = SlotQueue()
@@ -22,12 +22,12 @@ public struct ExpiryPolicy: EvictionPolicy {
     /// Creates a policy.
     ///
     /// It makes no random choices and ignores the seed.
-    public init(capacity: Int, seed: UInt64) { self.capacity = max(1, capacity) }
+    package init(capacity: Int, seed: UInt64) { self.capacity = max(1, capacity) }
 
     /// Adds an entry.
     ///
     /// Evicts others until it fits, even if it expires before them.
-    public mutating func insert(_ entry: EvictionEntry, evicted: inout [Int32]) {
+    package mutating func insert(_ entry: EvictionEntry, evicted: inout [Int32]) {
         guard entry.weight <= self.capacity else {
             evicted.append(entry.slot)
             return
@@ -47,19 +47,19 @@ public struct ExpiryPolicy: EvictionPolicy {
     /// Makes an entry without a deadline the most recently used.
     ///
     /// Ignores other entries.
-    public mutating func hit(_ slot: Int32) {
+    package mutating func hit(_ slot: Int32) {
         if self.immortal.holds(slot) { self.immortal.promote(slot) }
     }
 
     /// Moves an entry to the position of its new weight and deadline, and evicts others until it fits.
-    public mutating func update(_ entry: EvictionEntry, evicted: inout [Int32]) {
+    package mutating func update(_ entry: EvictionEntry, evicted: inout [Int32]) {
         guard self.immortal.nodes.contains(entry.slot) else { return }
         self.remove(entry.slot)
         self.insert(entry, evicted: &evicted)
     }
 
     /// Removes an entry.
-    public mutating func remove(_ slot: Int32) {
+    package mutating func remove(_ slot: Int32) {
         guard self.immortal.nodes.contains(slot) else { return }
         if self.immortal.holds(slot) {
             self.immortal.unlink(slot)

@@ -8,7 +8,7 @@
 /// cache eviction scheme" (2010). Without decay, entries that were popular once would stay for ever. After ten uses for
 /// each entry, all numbers are halved by joining pairs of lists, in constant time. The number in a node is corrected at
 /// its next use.
-public struct LFUPolicy: EvictionPolicy {
+package struct LFUPolicy: EvictionPolicy {
     /// The highest number of uses.
     private static let most = 63
     /// The number of uses between halvings, for each entry.
@@ -16,11 +16,11 @@ public struct LFUPolicy: EvictionPolicy {
     private static let listID = SlotNode.listed
 
     /// The maximum total weight.
-    public let capacity: Int
+    package let capacity: Int
     /// `false`: the policy ignores deadlines.
-    public var heedsDeadlines: Bool { false }
+    package var heedsDeadlines: Bool { false }
     /// The total weight of the entries, without pinned ones.
-    public private(set) var weight = 0
+    package private(set) var weight = 0
 
     /// The counter of a node is the number of uses at its last use; the tag is the number of halvings before.
     private var nodes = SlotNodes()
@@ -33,12 +33,12 @@ public struct LFUPolicy: EvictionPolicy {
     /// Creates a policy.
     ///
     /// It makes no random choices and ignores the seed.
-    public init(capacity: Int, seed: UInt64) { self.capacity = max(1, capacity) }
+    package init(capacity: Int, seed: UInt64) { self.capacity = max(1, capacity) }
 
     /// Adds an entry.
     ///
     /// Evicts others until it fits.
-    public mutating func insert(_ entry: EvictionEntry, evicted: inout [Int32]) {
+    package mutating func insert(_ entry: EvictionEntry, evicted: inout [Int32]) {
         guard entry.weight <= self.capacity else {
             evicted.append(entry.slot)
             return
@@ -49,7 +49,7 @@ public struct LFUPolicy: EvictionPolicy {
     }
 
     /// Counts the use.
-    public mutating func hit(_ slot: Int32) {
+    package mutating func hit(_ slot: Int32) {
         guard self.nodes.contains(slot), self.nodes[slot].listID == Self.listID else { return }
         let uses = self.uses(of: slot)
         self.unlink(slot)
@@ -61,7 +61,7 @@ public struct LFUPolicy: EvictionPolicy {
     /// Changes the weight of an entry, which keeps its uses.
     ///
     /// Evicts entries until all fit; it may be one of them.
-    public mutating func update(_ entry: EvictionEntry, evicted: inout [Int32]) {
+    package mutating func update(_ entry: EvictionEntry, evicted: inout [Int32]) {
         guard self.nodes.contains(entry.slot) else { return }
         let uses = self.nodes[entry.slot].listID == Self.listID ? self.uses(of: entry.slot) : 1
         self.remove(entry.slot)
@@ -75,7 +75,7 @@ public struct LFUPolicy: EvictionPolicy {
     }
 
     /// Removes an entry.
-    public mutating func remove(_ slot: Int32) {
+    package mutating func remove(_ slot: Int32) {
         guard self.nodes.contains(slot) else { return }
         if self.nodes[slot].listID == Self.listID { self.unlink(slot) }
         self.nodes.close(slot)

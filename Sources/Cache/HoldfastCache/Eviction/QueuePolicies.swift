@@ -31,14 +31,14 @@ struct SlotQueue: Sendable {
 
 extension QueuePolicy {
     /// `false`: the policies ignore deadlines.
-    public var heedsDeadlines: Bool { false }
+    package var heedsDeadlines: Bool { false }
     /// The total weight of the entries, without pinned ones.
-    public var weight: Int { self.queue.list.weight }
+    package var weight: Int { self.queue.list.weight }
 
     /// Adds an entry.
     ///
     /// Evicts others until it fits.
-    public mutating func insert(_ entry: EvictionEntry, evicted: inout [Int32]) {
+    package mutating func insert(_ entry: EvictionEntry, evicted: inout [Int32]) {
         guard entry.weight <= self.capacity else {
             evicted.append(entry.slot)
             return
@@ -51,7 +51,7 @@ extension QueuePolicy {
     /// Changes the weight of an entry, which keeps its position.
     ///
     /// Evicts entries until all fit; it may be one of them.
-    public mutating func update(_ entry: EvictionEntry, evicted: inout [Int32]) {
+    package mutating func update(_ entry: EvictionEntry, evicted: inout [Int32]) {
         guard self.queue.nodes.contains(entry.slot) else { return }
         let wasListed = self.queue.holds(entry.slot)
         if entry.weight > self.capacity {
@@ -67,7 +67,7 @@ extension QueuePolicy {
     }
 
     /// Removes an entry.
-    public mutating func remove(_ slot: Int32) {
+    package mutating func remove(_ slot: Int32) {
         guard self.queue.nodes.contains(slot) else { return }
         if self.queue.holds(slot) {
             self.willUnlink(slot)
@@ -85,18 +85,18 @@ extension QueuePolicy {
 }
 
 /// Evicts the oldest entry.
-public struct FIFOPolicy: QueuePolicy {
+package struct FIFOPolicy: QueuePolicy {
     /// The maximum total weight.
-    public let capacity: Int
+    package let capacity: Int
     var queue = SlotQueue()
 
     /// Creates a policy.
     ///
     /// It makes no random choices and ignores the seed.
-    public init(capacity: Int, seed: UInt64) { self.capacity = max(1, capacity) }
+    package init(capacity: Int, seed: UInt64) { self.capacity = max(1, capacity) }
 
     /// Does nothing.
-    public mutating func hit(_ slot: Int32) {}
+    package mutating func hit(_ slot: Int32) {}
 
     func victim() -> Int32? { self.queue.list.tail >= 0 ? self.queue.list.tail : nil }
 
@@ -104,18 +104,18 @@ public struct FIFOPolicy: QueuePolicy {
 }
 
 /// Evicts the least recently used entry.
-public struct LRUPolicy: QueuePolicy {
+package struct LRUPolicy: QueuePolicy {
     /// The maximum total weight.
-    public let capacity: Int
+    package let capacity: Int
     var queue = SlotQueue()
 
     /// Creates a policy.
     ///
     /// It makes no random choices and ignores the seed.
-    public init(capacity: Int, seed: UInt64) { self.capacity = max(1, capacity) }
+    package init(capacity: Int, seed: UInt64) { self.capacity = max(1, capacity) }
 
     /// Moves the entry to the head of the list.
-    public mutating func hit(_ slot: Int32) {
+    package mutating func hit(_ slot: Int32) {
         if self.queue.holds(slot) { self.queue.promote(slot) }
     }
 
@@ -130,9 +130,9 @@ public struct LRUPolicy: QueuePolicy {
 /// entries are checked soon and old ones in use stay. A hit only sets the bit. Zhang, Yang, Yue, Vigfusson and Rashmi,
 /// "SIEVE is Simpler than LRU", NSDI 2024. Good for web traffic; not resistant to scans and loops. The hand passes one
 /// entry for each hit on average, but one insertion may have to pass all entries.
-public struct SIEVEPolicy: QueuePolicy {
+package struct SIEVEPolicy: QueuePolicy {
     /// The maximum total weight.
-    public let capacity: Int
+    package let capacity: Int
     var queue = SlotQueue()
     /// The position of the hand; -1 for the old end.
     private var hand: Int32 = -1
@@ -140,10 +140,10 @@ public struct SIEVEPolicy: QueuePolicy {
     /// Creates a policy.
     ///
     /// It makes no random choices and ignores the seed.
-    public init(capacity: Int, seed: UInt64) { self.capacity = max(1, capacity) }
+    package init(capacity: Int, seed: UInt64) { self.capacity = max(1, capacity) }
 
     /// Sets the bit of the entry.
-    public mutating func hit(_ slot: Int32) {
+    package mutating func hit(_ slot: Int32) {
         guard self.queue.nodes.contains(slot) else { return }
         self.queue.nodes[slot].counter = 1
     }

@@ -6,7 +6,7 @@
 /// main queue. Otherwise it is evicted, and its hash is remembered: if the key comes back soon, it goes to the main
 /// queue at once. The main queue gives an entry another round for each of up to three uses. A hit only counts. Yang,
 /// Zhang, Qiu, Yue and Rashmi, "FIFO Queues are All You Need for Cache Eviction", SOSP 2023.
-public struct S3FIFOPolicy: EvictionPolicy {
+package struct S3FIFOPolicy: EvictionPolicy {
     private static let small = SlotNode.listed
     private static let main = SlotNode.listed + 1
     /// The highest number of uses.
@@ -17,7 +17,7 @@ public struct S3FIFOPolicy: EvictionPolicy {
     private static let promotion: UInt8 = 2
 
     /// The maximum total weight.
-    public let capacity: Int
+    package let capacity: Int
     private let mainCapacity: Int
     /// Whether the capacity was reached once.
     ///
@@ -32,20 +32,20 @@ public struct S3FIFOPolicy: EvictionPolicy {
     /// Creates a policy.
     ///
     /// It makes no random choices and ignores the seed.
-    public init(capacity: Int, seed: UInt64) {
+    package init(capacity: Int, seed: UInt64) {
         self.capacity = max(1, capacity)
         self.mainCapacity = self.capacity - max(1, self.capacity / 10)
     }
 
     /// `false`: the policy ignores deadlines.
-    public var heedsDeadlines: Bool { false }
+    package var heedsDeadlines: Bool { false }
     /// The total weight of the entries, without pinned ones.
-    public var weight: Int { self.small.weight + self.main.weight }
+    package var weight: Int { self.small.weight + self.main.weight }
 
     /// Adds an entry.
     ///
     /// Evicts others until it fits.
-    public mutating func insert(_ entry: EvictionEntry, evicted: inout [Int32]) {
+    package mutating func insert(_ entry: EvictionEntry, evicted: inout [Int32]) {
         guard entry.weight <= self.capacity else {
             evicted.append(entry.slot)
             return
@@ -65,7 +65,7 @@ public struct S3FIFOPolicy: EvictionPolicy {
     }
 
     /// Counts the use.
-    public mutating func hit(_ slot: Int32) {
+    package mutating func hit(_ slot: Int32) {
         guard self.nodes.contains(slot), self.nodes[slot].counter < Self.countLimit else { return }
         self.nodes[slot].counter += 1
     }
@@ -73,7 +73,7 @@ public struct S3FIFOPolicy: EvictionPolicy {
     /// Changes the weight of an entry, which keeps its position.
     ///
     /// Evicts entries until all fit.
-    public mutating func update(_ entry: EvictionEntry, evicted: inout [Int32]) {
+    package mutating func update(_ entry: EvictionEntry, evicted: inout [Int32]) {
         guard self.nodes.contains(entry.slot) else { return }
         let listID = self.nodes[entry.slot].listID
         if entry.weight > self.capacity {
@@ -91,7 +91,7 @@ public struct S3FIFOPolicy: EvictionPolicy {
     }
 
     /// Removes an entry.
-    public mutating func remove(_ slot: Int32) {
+    package mutating func remove(_ slot: Int32) {
         guard self.nodes.contains(slot) else { return }
         self.unlink(slot)
         self.nodes.close(slot)

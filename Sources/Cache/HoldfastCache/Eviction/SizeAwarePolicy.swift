@@ -8,15 +8,15 @@
 /// uses lose value. Cherkasova, "Improving WWW Proxies Performance with Greedy-Dual-Size-Frequency Caching Policy", HP
 /// Laboratories 1998. Use it for entries whose weights differ by orders of magnitude, where hits matter more than
 /// bytes. A hit takes O(log n).
-public struct SizeAwarePolicy: EvictionPolicy {
+package struct SizeAwarePolicy: EvictionPolicy {
     private static let maximumUses: UInt32 = 1 << 16
 
     /// The maximum total weight.
-    public let capacity: Int
+    package let capacity: Int
     /// `false`: the policy ignores deadlines.
-    public var heedsDeadlines: Bool { false }
+    package var heedsDeadlines: Bool { false }
     /// The total weight of the entries, without pinned ones.
-    public private(set) var weight = 0
+    package private(set) var weight = 0
 
     /// The nodes of the slots.
     ///
@@ -28,12 +28,12 @@ public struct SizeAwarePolicy: EvictionPolicy {
     /// Creates a policy.
     ///
     /// It makes no random choices and ignores the seed.
-    public init(capacity: Int, seed: UInt64) { self.capacity = max(1, capacity) }
+    package init(capacity: Int, seed: UInt64) { self.capacity = max(1, capacity) }
 
     /// Adds an entry.
     ///
     /// Evicts others until it fits.
-    public mutating func insert(_ entry: EvictionEntry, evicted: inout [Int32]) {
+    package mutating func insert(_ entry: EvictionEntry, evicted: inout [Int32]) {
         guard entry.weight <= self.capacity else {
             evicted.append(entry.slot)
             return
@@ -45,7 +45,7 @@ public struct SizeAwarePolicy: EvictionPolicy {
     }
 
     /// Counts the use and raises the priority.
-    public mutating func hit(_ slot: Int32) {
+    package mutating func hit(_ slot: Int32) {
         guard self.nodes.contains(slot) else { return }
         if self.nodes[slot].tag < Self.maximumUses { self.nodes[slot].tag += 1 }
         if self.nodes[slot].weight > 0 { self.heap.set(slot, to: self.priority(of: slot)) }
@@ -54,7 +54,7 @@ public struct SizeAwarePolicy: EvictionPolicy {
     /// Changes the weight of an entry, which keeps its uses.
     ///
     /// Evicts entries until all fit; it may be one of them.
-    public mutating func update(_ entry: EvictionEntry, evicted: inout [Int32]) {
+    package mutating func update(_ entry: EvictionEntry, evicted: inout [Int32]) {
         guard self.nodes.contains(entry.slot) else { return }
         let uses = self.nodes[entry.slot].tag
         self.remove(entry.slot)
@@ -69,7 +69,7 @@ public struct SizeAwarePolicy: EvictionPolicy {
     }
 
     /// Removes an entry.
-    public mutating func remove(_ slot: Int32) {
+    package mutating func remove(_ slot: Int32) {
         guard self.nodes.contains(slot) else { return }
         self.heap.remove(slot)
         self.weight -= self.nodes[slot].weight

@@ -9,7 +9,7 @@
 /// The keys of one shard of a sharded memory are a fair sample of all keys, so one shard in eight has models and the
 /// others use its shape. Processor caches select their policies in the same way: Qureshi, Jaleel, Patt, Steely and
 /// Emer, "Adaptive Insertion Policies for High Performance Caching", ISCA 2007.
-public struct TinyLFUPolicy: EvictionPolicy {
+package struct TinyLFUPolicy: EvictionPolicy {
     private var core: TinyLFUCore
     private var sketch: FrequencySketch
     /// Selects the shape; `nil` if another shard does.
@@ -26,7 +26,7 @@ public struct TinyLFUPolicy: EvictionPolicy {
     private static let shardsPerSelector = 8
 
     /// Creates a policy.
-    public init(capacity: Int, seed: UInt64) {
+    package init(capacity: Int, seed: UInt64) {
         // Limited, so that the sum of two weights cannot overflow.
         let capacity = min(max(1, capacity), Int.max / 2)
         let selector = ShapeSelector(capacity: capacity, seed: seed)
@@ -56,16 +56,16 @@ public struct TinyLFUPolicy: EvictionPolicy {
     }
 
     /// The maximum total weight.
-    public var capacity: Int { self.core.capacity }
+    package var capacity: Int { self.core.capacity }
     /// `false`: the policy ignores deadlines.
-    public var heedsDeadlines: Bool { false }
+    package var heedsDeadlines: Bool { false }
     /// The total weight of the entries, without pinned ones.
-    public var weight: Int { self.core.weight }
+    package var weight: Int { self.core.weight }
 
     /// Adds an entry to the window, or to the main queue if it was evicted recently.
     ///
     /// Evicts others until it fits.
-    public mutating func insert(_ entry: EvictionEntry, evicted: inout [Int32]) {
+    package mutating func insert(_ entry: EvictionEntry, evicted: inout [Int32]) {
         let hash = entry.foldedHash
         self.applySharedShape()
         if entry.weight > 0, entry.weight <= self.core.capacity { self.count(hash, weight: entry.weight, isHit: false) }
@@ -76,7 +76,7 @@ public struct TinyLFUPolicy: EvictionPolicy {
     }
 
     /// Counts the use.
-    public mutating func hit(_ slot: Int32) {
+    package mutating func hit(_ slot: Int32) {
         guard self.core.nodes.contains(slot) else { return }
         let node = self.core.nodes[slot]
         guard node.listID != SlotNode.pinned else { return }
@@ -87,14 +87,14 @@ public struct TinyLFUPolicy: EvictionPolicy {
     /// Changes the weight of an entry, which keeps its position.
     ///
     /// Evicts entries until all fit.
-    public mutating func update(_ entry: EvictionEntry, evicted: inout [Int32]) {
+    package mutating func update(_ entry: EvictionEntry, evicted: inout [Int32]) {
         guard self.core.nodes.contains(entry.slot), self.core.nodes[entry.slot].weight != entry.weight else { return }
         self.selector?.change(self.core.nodes[entry.slot].tag, weight: entry.weight, sketch: self.sketch)
         self.core.reweigh(entry, sketch: self.sketch, evicted: &evicted)
     }
 
     /// Removes an entry.
-    public mutating func remove(_ slot: Int32) {
+    package mutating func remove(_ slot: Int32) {
         guard self.core.nodes.contains(slot) else { return }
         self.selector?.change(self.core.nodes[slot].tag, weight: 0, sketch: self.sketch)
         self.core.remove(slot)

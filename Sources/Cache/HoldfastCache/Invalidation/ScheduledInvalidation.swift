@@ -162,7 +162,7 @@ extension Cache {
     ///   - delay: The delay, zero or more, on the cache's clock.
     /// - Returns: The scheduled invalidation.
     /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument`` when the delay is below zero or
-    ///   ``CacheLimits/maximumScheduled`` invalidations are scheduled. Nothing has changed then.
+    ///   `CacheLimits.maximumScheduled` invalidations are scheduled. Nothing has changed then.
     @discardableResult
     public func remove(_ key: Key, after delay: Duration) throws(CacheError) -> ScheduledInvalidation {
         try self.plan(.key(key), after: delay) { $0.remove(key) }
@@ -228,7 +228,7 @@ extension AsyncCache {
     ///   - delay: The delay, zero or more, on the cache's clock.
     /// - Returns: The scheduled invalidation.
     /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument`` when the delay is below zero or
-    ///   ``CacheLimits/maximumScheduled`` invalidations are scheduled. Nothing has changed then.
+    ///   `CacheLimits.maximumScheduled` invalidations are scheduled. Nothing has changed then.
     @discardableResult
     public func remove(_ key: Key, after delay: Duration) throws(CacheError) -> ScheduledInvalidation {
         try self.plan(.key(key), after: delay) { try await $0.remove(key) }

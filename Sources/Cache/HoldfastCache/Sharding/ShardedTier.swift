@@ -12,7 +12,7 @@ import Synchronization
 /// ])
 /// ```
 ///
-/// **Placement.** The names of the shards decide which one has a key, by ``ServerRing``. A shard keeps its
+/// **Placement.** The names of the shards decide which one has a key, by `ServerRing`. A shard keeps its
 /// keys when its address changes, but not when its name does.
 ///
 /// **The first shard** by name also has the generations of all invalidations. While it is down, the whole tier is. If

@@ -22,7 +22,7 @@ extension CacheService {
     ///   for their caches.
     ///
     /// - Parameters:
-    ///   - name: The name, the same in all processes: 1 to ``CacheLimits/maximumNamespace`` bytes.
+    ///   - name: The name, the same in all processes: 1 to `CacheLimits.maximumNamespace` bytes.
     ///   - value: The type of values.
     ///   - key: The type of keys.
     ///   - configure: Changes the default configuration.

@@ -5,7 +5,7 @@ import HoldfastCore
 public import Metrics
 import Synchronization
 
-/// Exports the metrics of ``CacheNames`` with swift-metrics.
+/// Exports the metrics of `CacheNames` with swift-metrics.
 ///
 /// ```swift
 /// let caches = try CacheService(observer: CacheMetricsObserver())

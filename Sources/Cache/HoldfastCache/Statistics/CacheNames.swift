@@ -5,163 +5,163 @@
 /// They do not change between versions.
 ///
 /// Keys are never a dimension, because their number is unlimited. See ``CacheConfiguration/group`` for groups of keys.
-public enum CacheNames {
+package enum CacheNames {
     /// Counter of reads.
     ///
     /// Dimensions: ``cache``, ``result`` (`hit`, `negative`, `stale`, `miss`).
-    public static let requestsTotal = "holdfast_cache_requests_total"
+    package static let requestsTotal = "holdfast_cache_requests_total"
     /// Counter of reads that missed and joined a load in progress.
     ///
     /// Dimensions: ``cache``.
-    public static let joinsTotal = "holdfast_cache_joins_total"
+    package static let joinsTotal = "holdfast_cache_joins_total"
     /// Counter of stale values that were served.
     ///
     /// Dimensions: ``cache``, ``reason`` (`revalidating`, `error`, `late`, `resting`, `bulkhead`, `lockOutage`,
     /// `tierOutage`).
-    public static let staleServesTotal = "holdfast_cache_stale_serves_total"
+    package static let staleServesTotal = "holdfast_cache_stale_serves_total"
     /// Counter of loads.
     ///
     /// Dimensions: ``cache``, ``outcome`` (`loaded`, `failed`, `abandoned`, `superseded`, `adjusted`; the last two also
     /// count as loaded, and `adjusted` is ``CacheStatistics/adjustedLoads``).
-    public static let loadsTotal = "holdfast_cache_loads_total"
+    package static let loadsTotal = "holdfast_cache_loads_total"
     /// Timer of loads in seconds, including waits for the lock and the tier.
     ///
     /// Dimensions: ``cache``, ``outcome`` (`loaded`, `failed`).
-    public static let loadSeconds = "holdfast_cache_load_seconds"
+    package static let loadSeconds = "holdfast_cache_load_seconds"
     /// Timer of the steps of loads and changes, in seconds.
     ///
     /// Dimensions: ``cache``, ``step`` (`tierRead`, `tierWrite`, `lockWait`).
-    public static let stepSeconds = "holdfast_cache_step_seconds"
+    package static let stepSeconds = "holdfast_cache_step_seconds"
     /// Counter of loads without the lock that one process should have.
     ///
     /// Dimensions: ``cache``.
-    public static let unlockedFillsTotal = "holdfast_cache_unlocked_fills_total"
+    package static let unlockedFillsTotal = "holdfast_cache_unlocked_fills_total"
     /// Counter of loads that were rejected because too many were in progress.
     ///
     /// Dimensions: ``cache``.
-    public static let bulkheadTotal = "holdfast_cache_bulkhead_refusals_total"
+    package static let bulkheadTotal = "holdfast_cache_bulkhead_refusals_total"
     /// Counter of reads of the shared tier.
     ///
     /// Dimensions: ``cache``, ``result`` (`hit`, `miss`, `failed`, `unreadable`; the last also counts as a miss).
-    public static let tierRequestsTotal = "holdfast_cache_tier_requests_total"
+    package static let tierRequestsTotal = "holdfast_cache_tier_requests_total"
     /// Counter of values in the shared tier that were not used.
     ///
     /// Dimensions: ``cache``, ``reason`` (the cases of ``ValueRejection``).
-    public static let rejectedValuesTotal = "holdfast_cache_rejected_values_total"
+    package static let rejectedValuesTotal = "holdfast_cache_rejected_values_total"
     /// Counter of values in the shared tier that were decrypted, which shows the progress of a rotation.
     ///
     /// Dimensions: ``cache``, ``encryptionKey``.
-    public static let encryptedReadsTotal = "holdfast_cache_encrypted_reads_total"
+    package static let encryptedReadsTotal = "holdfast_cache_encrypted_reads_total"
     /// Counter of values that could not be written to the shared tier.
     ///
     /// Dimensions: ``cache``.
-    public static let unsharedTotal = "holdfast_cache_unshared_total"
+    package static let unsharedTotal = "holdfast_cache_unshared_total"
     /// Counter of invalidations that did not reach the shared tier.
     ///
     /// Dimensions: ``cache``.
-    public static let invalidationFailuresTotal = "holdfast_cache_invalidation_failures_total"
+    package static let invalidationFailuresTotal = "holdfast_cache_invalidation_failures_total"
     /// Counter of openings of the circuit breaker of the shared tier.
     ///
     /// Dimensions: ``tier``.
-    public static let tierOutagesTotal = "holdfast_cache_tier_outages_total"
+    package static let tierOutagesTotal = "holdfast_cache_tier_outages_total"
     /// Counter of entries that left the memory.
     ///
     /// Dimensions: ``cache``, ``cause`` (`evicted`, `expired`, `invalidated`, `tooHeavy`; the last also counts as
     /// evicted).
-    public static let removalsTotal = "holdfast_cache_removals_total"
+    package static let removalsTotal = "holdfast_cache_removals_total"
     /// Counter of reads by groups of keys.
     ///
     /// Dimensions: ``cache``, ``group``, ``result`` as of ``requestsTotal``.
-    public static let groupRequestsTotal = "holdfast_cache_group_requests_total"
+    package static let groupRequestsTotal = "holdfast_cache_group_requests_total"
     /// Counter of loads by groups of keys.
     ///
     /// Dimensions: ``cache``, ``group``, ``outcome`` (`loaded`, `failed`).
-    public static let groupLoadsTotal = "holdfast_cache_group_loads_total"
+    package static let groupLoadsTotal = "holdfast_cache_group_loads_total"
     /// Counter of writes to the source.
     ///
     /// Dimensions: ``cache``, ``outcome`` (`written`, `failed`, which are retried, `parked`).
-    public static let writesTotal = "holdfast_cache_writes_total"
+    package static let writesTotal = "holdfast_cache_writes_total"
     /// Timer of writes to the source.
     ///
     /// Dimensions: ``cache``.
-    public static let writeSeconds = "holdfast_cache_write_seconds"
+    package static let writeSeconds = "holdfast_cache_write_seconds"
     /// Counter of failed writes and compactions of a journal.
     ///
     /// Dimensions: ``cache``.
-    public static let journalFailuresTotal = "holdfast_cache_journal_failures_total"
+    package static let journalFailuresTotal = "holdfast_cache_journal_failures_total"
     /// Gauge of keys with changes that are not written yet.
     ///
     /// Dimensions: ``cache``.
-    public static let pendingWrites = "holdfast_cache_pending_writes"
+    package static let pendingWrites = "holdfast_cache_pending_writes"
     /// Gauge of dead letters.
     ///
     /// Dimensions: ``cache``.
-    public static let deadLetters = "holdfast_cache_dead_letters"
+    package static let deadLetters = "holdfast_cache_dead_letters"
     /// Gauge of entries in memory.
     ///
     /// Dimensions: ``cache``.
-    public static let entries = "holdfast_cache_entries"
+    package static let entries = "holdfast_cache_entries"
     /// Gauge of the total weight of the entries in memory.
     ///
     /// Dimensions: ``cache``.
-    public static let weight = "holdfast_cache_weight"
+    package static let weight = "holdfast_cache_weight"
     /// Gauge of the largest total weight that the memory holds.
     ///
     /// Dimensions: ``cache``.
-    public static let capacity = "holdfast_cache_capacity"
+    package static let capacity = "holdfast_cache_capacity"
     /// Gauge of the estimated memory of the entries.
     ///
     /// Dimensions: ``cache``, ``limit``.
-    public static let bytes = "holdfast_cache_bytes"
+    package static let bytes = "holdfast_cache_bytes"
     /// Gauge of the capacity of a cache whose capacity is in bytes.
     ///
     /// Dimensions: ``cache``.
-    public static let capacityBytes = "holdfast_cache_capacity_bytes"
+    package static let capacityBytes = "holdfast_cache_capacity_bytes"
     /// Gauge of the memory that the shared tier uses, which `holdfast serve` exports.
     ///
     /// Dimensions: ``tier``.
-    public static let tierBytes = "holdfast_cache_tier_bytes"
+    package static let tierBytes = "holdfast_cache_tier_bytes"
     /// Gauge of the memory that the shared tier may use, if it has a limit, which `holdfast serve` exports.
     ///
     /// Dimensions: ``tier``.
-    public static let tierCapacityBytes = "holdfast_cache_tier_capacity_bytes"
+    package static let tierCapacityBytes = "holdfast_cache_tier_capacity_bytes"
     /// Gauge of loads in progress in the service.
-    public static let loadsUnderWay = "holdfast_cache_loads_under_way"
+    package static let loadsUnderWay = "holdfast_cache_loads_under_way"
     /// Gauge: 1 while messages of other processes arrive, otherwise 0.
-    public static let listening = "holdfast_cache_bus_listening"
+    package static let listening = "holdfast_cache_bus_listening"
     /// Gauge of ``CacheReport/feedDelay``.
-    public static let feedDelay = "holdfast_cache_feed_delay_seconds"
+    package static let feedDelay = "holdfast_cache_feed_delay_seconds"
     /// Gauge of a circuit breaker: 0 when closed, 1 when open, 0.5 while one call tries the service.
     ///
     /// Dimensions: ``service`` (`tier`, `locks`).
-    public static let circuit = "holdfast_cache_circuit_open"
+    package static let circuit = "holdfast_cache_circuit_open"
     /// Gauge: 1 while a part of the service does not work, otherwise 0.
     ///
     /// Dimensions: ``part``.
-    public static let failing = "holdfast_cache_part_failing"
+    package static let failing = "holdfast_cache_part_failing"
 
     /// Dimension: the name of the cache.
-    public static let cache = "cache"
+    package static let cache = "cache"
     /// Dimension: what the capacity of the cache limits (`entries`, `weight`, `bytes`).
-    public static let limit = "limit"
+    package static let limit = "limit"
     /// Dimension: the result of a read.
-    public static let result = "result"
+    package static let result = "result"
     /// Dimension: the result of a load or write.
-    public static let outcome = "outcome"
+    package static let outcome = "outcome"
     /// Dimension: the reason.
-    public static let reason = "reason"
+    package static let reason = "reason"
     /// Dimension: why an entry left the memory.
-    public static let cause = "cause"
+    package static let cause = "cause"
     /// Dimension: the step of a load or change.
-    public static let step = "step"
+    package static let step = "step"
     /// Dimension: the id of an encryption key, as 8 hexadecimal digits.
-    public static let encryptionKey = "key"
+    package static let encryptionKey = "key"
     /// Dimension: the group of keys.
-    public static let group = "group"
+    package static let group = "group"
     /// Dimension: the name of the tier.
-    public static let tier = "tier"
+    package static let tier = "tier"
     /// Dimension: the service behind a circuit breaker.
-    public static let service = "service"
+    package static let service = "service"
     /// Dimension: a ``CachePart``.
-    public static let part = "part"
+    package static let part = "part"
 }

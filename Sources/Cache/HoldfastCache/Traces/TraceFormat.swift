@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// The file format of a trace of cache accesses.
-@_documentation(visibility: internal)
-public enum TraceFormat: String, Sendable, CaseIterable {
+package enum TraceFormat: String, Sendable, CaseIterable {
     /// Text with a decimal key on each line.
     ///
     /// Empty lines and lines with `*` are skipped.
@@ -20,23 +19,21 @@ public enum TraceFormat: String, Sendable, CaseIterable {
 }
 
 /// An access.
-@_documentation(visibility: internal)
-public struct TraceRequest: Sendable, Hashable {
+package struct TraceRequest: Sendable, Hashable {
     /// The key.
-    public var key: UInt64
+    package var key: UInt64
     /// The size in bytes; 1 in formats without sizes.
-    public var size: Int
+    package var size: Int
 
     /// Creates an access.
-    public init(key: UInt64, size: Int = 1) {
+    package init(key: UInt64, size: Int = 1) {
         self.key = key
         self.size = size
     }
 }
 
 /// An error of a trace.
-@_documentation(visibility: internal)
-public enum TraceError: Error, Sendable, Hashable {
+package enum TraceError: Error, Sendable, Hashable {
     /// This line does not match the format.
     ///
     /// Lines are counted from 1.

@@ -3,12 +3,11 @@
 import HoldfastSystem
 
 /// Reads the accesses of a trace one by one.
-@_documentation(visibility: internal)
-public struct TraceReader {
+package struct TraceReader {
     /// Returns the next bytes, or `nil` at the end.
     ///
     /// An empty chunk is not the end.
-    public typealias Source = () throws(TraceError) -> [UInt8]?
+    package typealias Source = () throws(TraceError) -> [UInt8]?
 
     /// The maximum length of a line.
     private static let longestLine = 256
@@ -24,13 +23,13 @@ public struct TraceReader {
     private var run: Range<UInt64> = 0..<0
 
     /// Creates a reader of a source, such as a decompressor.
-    public init(format: TraceFormat, source: @escaping Source) {
+    package init(format: TraceFormat, source: @escaping Source) {
         self.format = format
         self.source = source
     }
 
     /// Creates a reader of bytes in memory.
-    public init(format: TraceFormat, bytes: [UInt8]) {
+    package init(format: TraceFormat, bytes: [UInt8]) {
         var rest: [UInt8]? = bytes
         self.init(format: format) { () throws(TraceError) -> [UInt8]? in
             defer { rest = nil }
@@ -39,7 +38,7 @@ public struct TraceReader {
     }
 
     /// Creates a reader of a file descriptor, which stays open.
-    public init(format: TraceFormat, fileDescriptor: Int32) {
+    package init(format: TraceFormat, fileDescriptor: Int32) {
         self.init(format: format) { () throws(TraceError) -> [UInt8]? in
             do throws(FileError) {
                 let bytes = try FileDescriptor(borrowing: fileDescriptor).readAvailable()
@@ -51,7 +50,7 @@ public struct TraceReader {
     }
 
     /// Returns the next access; `nil` at the end.
-    public mutating func next() throws(TraceError) -> TraceRequest? {
+    package mutating func next() throws(TraceError) -> TraceRequest? {
         switch self.format {
         case .lirs: try self.nextLine()
         case .arc: try self.nextInRun()

@@ -3,10 +3,9 @@
 /// Counts the hits and misses of a cache with a policy.
 ///
 /// A key that misses is inserted at once. Its weight does not change later.
-@_documentation(visibility: internal)
-public struct TraceSimulator<Policy: EvictionPolicy>: Sendable {
+package struct TraceSimulator<Policy: EvictionPolicy>: Sendable {
     /// The unit of the capacity.
-    public enum Unit: Sendable {
+    package enum Unit: Sendable {
         /// Each entry weighs 1.
         case entries
         /// Each entry weighs its size.
@@ -14,11 +13,11 @@ public struct TraceSimulator<Policy: EvictionPolicy>: Sendable {
     }
 
     /// The number of hits.
-    public private(set) var hits = 0
+    package private(set) var hits = 0
     /// The number of misses.
-    public private(set) var misses = 0
+    package private(set) var misses = 0
     /// The policy.
-    public private(set) var policy: Policy
+    package private(set) var policy: Policy
 
     private let unit: Unit
     private let seed: UInt64
@@ -28,7 +27,7 @@ public struct TraceSimulator<Policy: EvictionPolicy>: Sendable {
     private var evicted: [Int32] = []
 
     /// Creates a simulator with an empty cache.
-    public init(_ policy: Policy.Type, capacity: Int, unit: Unit = .entries, seed: UInt64 = 42) {
+    package init(_ policy: Policy.Type, capacity: Int, unit: Unit = .entries, seed: UInt64 = 42) {
         self.init(Policy(capacity: capacity, seed: seed), unit: unit, seed: seed)
     }
 
@@ -39,14 +38,14 @@ public struct TraceSimulator<Policy: EvictionPolicy>: Sendable {
     }
 
     /// The fraction of requests that hit, 0 to 1.
-    public var hitRatio: Double {
+    package var hitRatio: Double {
         self.hits + self.misses > 0 ? Double(self.hits) / Double(self.hits + self.misses) : 0
     }
     /// The number of entries in the cache.
-    public var count: Int { self.slots.count }
+    package var count: Int { self.slots.count }
 
     /// Simulates an access.
-    public mutating func access(_ request: TraceRequest) {
+    package mutating func access(_ request: TraceRequest) {
         if let slot = self.slots[request.key] {
             self.hits += 1
             self.policy.hit(slot)
@@ -87,7 +86,7 @@ public struct TraceSimulator<Policy: EvictionPolicy>: Sendable {
     }
 
     /// Simulates all accesses of a trace.
-    public mutating func run(_ reader: inout TraceReader) throws(TraceError) {
+    package mutating func run(_ reader: inout TraceReader) throws(TraceError) {
         while let request = try reader.next() { self.access(request) }
     }
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastConnection
-public import HoldfastCore
+package import HoldfastCore
 import NIOCore
 
 /// A client of one or several Memcached servers.
@@ -13,30 +13,30 @@ import NIOCore
 /// ```
 ///
 /// Connections open at the first use, and are closed when the object is released.
-public final class MemcachedClient: Sendable {
+package final class MemcachedClient: Sendable {
     /// An item.
-    public struct Item: Sendable, Hashable {
+    package struct Item: Sendable, Hashable {
         /// The value.
-        public let value: [UInt8]
+        package let value: [UInt8]
         /// The number that was stored with the value.
-        public let clientFlags: UInt32
+        package let clientFlags: UInt32
         /// Identifies this state of the item, for the condition `.unchanged` of a write.
-        public let cas: UInt64
+        package let cas: UInt64
     }
 
     /// The servers and options.
-    public let configuration: MemcachedConfiguration
+    package let configuration: MemcachedConfiguration
     /// Which server has which key.
-    public let ring: ServerRing
+    package let ring: ServerRing
     /// The connections to each server, in the order of the configuration.
-    public let pools: [MemcachedPool]
+    package let pools: [MemcachedPool]
 
     /// Creates a client without connecting yet.
     ///
     /// - Parameter configuration: The servers and options.
     /// - Throws: ``MemcachedError`` with code ``MemcachedError/Code/invalidArgument`` if a setting is out of its range,
     ///   a file for TLS cannot be read, or the build has no TLS.
-    public init(_ configuration: MemcachedConfiguration) throws(MemcachedError) {
+    package init(_ configuration: MemcachedConfiguration) throws(MemcachedError) {
         try configuration.check()
         self.configuration = configuration
         self.ring = ServerRing(configuration.servers.map(\.node), placement: configuration.placement)
@@ -50,14 +50,14 @@ public final class MemcachedClient: Sendable {
     ///
     /// - Parameter key: The key.
     /// - Returns: The connections.
-    public func pool(for key: String) -> MemcachedPool { self.pools[self.ring.index(of: key)] }
+    package func pool(for key: String) -> MemcachedPool { self.pools[self.ring.index(of: key)] }
 
     /// Reads an item.
     ///
     /// - Parameter key: The key.
     /// - Returns: The item, or `nil` if there is none.
     /// - Throws: ``MemcachedError``.
-    public func get(_ key: String) async throws(MemcachedError) -> Item? {
+    package func get(_ key: String) async throws(MemcachedError) -> Item? {
         let reply = try await self.send(.get(MetaGet(key)), about: key)
         guard let value = reply.value else { return nil }
         return Item(value: Array(value.readableBytesView), clientFlags: reply.clientFlags, cas: reply.cas)
@@ -73,7 +73,7 @@ public final class MemcachedClient: Sendable {
     /// - Returns: Whether it took effect.
     /// - Throws: ``MemcachedError``.
     @discardableResult
-    public func set(
+    package func set(
         _ key: String,
         value: [UInt8],
         life: MetaSet.Life = .unlimited,
@@ -89,7 +89,7 @@ public final class MemcachedClient: Sendable {
     /// - Returns: Whether there was one.
     /// - Throws: ``MemcachedError``.
     @discardableResult
-    public func delete(_ key: String) async throws(MemcachedError) -> Bool {
+    package func delete(_ key: String) async throws(MemcachedError) -> Bool {
         try await self.send(.delete(MetaDelete(key)), about: key).status == .done
     }
 
@@ -102,7 +102,7 @@ public final class MemcachedClient: Sendable {
 
 extension MemcachedReply {
     /// The error for an answer with the status ``Status/failed``.
-    public var failure: MemcachedError {
+    package var failure: MemcachedError {
         if self.text.contains("too large") {
             return MemcachedError(
                 .valueTooLarge,

@@ -97,7 +97,7 @@ public struct RedisConfiguration: Sendable, Hashable {
     /// How many nodes of a cluster can be listed; the client discovers the others.
     public static let clusterNodes = 1...100
     /// The range of ``timeout``.
-    public static let timeouts: ClosedRange<Duration> = .milliseconds(10) ... .seconds(60)
+    package static let timeouts: ClosedRange<Duration> = .milliseconds(10) ... .seconds(60)
 
     /// Creates a configuration for a host, with defaults for all other settings.
     ///

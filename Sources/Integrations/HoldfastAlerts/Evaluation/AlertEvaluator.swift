@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if canImport(FoundationEssentials)
-public import FoundationEssentials
+package import FoundationEssentials
 #else
-public import Foundation
+package import Foundation
 #endif
 
 /// Compares metrics with rules, and says which alerts begin and end.
@@ -21,8 +21,7 @@ public import Foundation
 /// - an instant before the former one, or long after it because the machine slept. The times of a rule count only while
 ///   there are samples.
 /// - a change of the time of day, which is used for messages only.
-@_documentation(visibility: internal)
-public struct AlertEvaluator: Sendable {
+package struct AlertEvaluator: Sendable {
     /// A condition that uses a metric.
     private struct Use {
         let rule: Int
@@ -34,7 +33,7 @@ public struct AlertEvaluator: Sendable {
     private static let maximumSeries = 10_000
 
     /// The rules, each with another name.
-    public let rules: [AlertRule]
+    package let rules: [AlertRule]
     private let labels: [String: String]
     private let uses: [String: [Use]]
     /// For each rule, the labels that tell its alerts apart, in order.
@@ -49,7 +48,7 @@ public struct AlertEvaluator: Sendable {
     ///   - rules: The rules. Of several rules with one name, the last one counts.
     ///   - interval: The usual time between two evaluations.
     ///   - labels: Labels for all alerts, such as the name of the service.
-    public init(rules: [AlertRule] = AlertRule.builtIn, interval: Duration, labels: [String: String] = [:]) {
+    package init(rules: [AlertRule] = AlertRule.builtIn, interval: Duration, labels: [String: String] = [:]) {
         var unique: [AlertRule] = []
         for rule in rules {
             if let index = unique.firstIndex(where: { $0.name == rule.name }) {
@@ -83,7 +82,7 @@ public struct AlertEvaluator: Sendable {
     ///   - instant: The moment, on a monotonic clock.
     ///   - date: The time of day, for the messages of alerts.
     /// - Returns: The alerts that begin or end now.
-    public mutating func evaluate(
+    package mutating func evaluate(
         _ samples: [MetricSample],
         at instant: ContinuousClock.Instant,
         date: Date
@@ -97,7 +96,7 @@ public struct AlertEvaluator: Sendable {
     }
 
     /// The alerts that fire now, with their latest values.
-    public var firing: [Alert] {
+    package var firing: [Alert] {
         var alerts: [Alert] = []
         for (rule, states) in zip(self.rules, self.states) {
             let firing = states.filter { $0.value.firingSince != nil }.sorted { $0.key < $1.key }

@@ -7,7 +7,7 @@ extension MetricSample {
     ///
     /// - Parameter text: The metrics, such as those of `PrometheusMetrics.text()` or of a page `/metrics`.
     /// - Returns: The samples.
-    public static func samples(in text: String) -> [MetricSample] {
+    package static func samples(in text: String) -> [MetricSample] {
         text.utf8.split(separator: UInt8(ascii: "\n")).compactMap { line in
             var reader = ExpositionLine(line)
             return reader.sample()

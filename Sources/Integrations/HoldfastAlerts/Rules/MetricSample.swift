@@ -20,7 +20,7 @@ public struct MetricSample: Sendable, Hashable {
     ///   - name: The name of the metric.
     ///   - labels: The labels of the series.
     ///   - value: The value.
-    public init(_ name: String, labels: [String: String] = [:], value: Double) {
+    package init(_ name: String, labels: [String: String] = [:], value: Double) {
         self.name = name
         self.labels = labels
         self.value = value

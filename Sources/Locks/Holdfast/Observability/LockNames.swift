@@ -7,11 +7,11 @@ public enum LockNames {
     /// Timer: seconds from the call to the grant.
     ///
     /// Dimensions: ``store``, ``mode``, ``outcome``.
-    public static let waitSeconds = "holdfast_lock_wait_seconds"
+    package static let waitSeconds = "holdfast_lock_wait_seconds"
     /// Timer: seconds from the grant to the release.
     ///
     /// Dimensions: ``store``, ``mode``.
-    public static let heldSeconds = "holdfast_lock_held_seconds"
+    package static let heldSeconds = "holdfast_lock_held_seconds"
     /// Counter: calls that request a lock.
     ///
     /// Dimensions: ``store``, ``mode``, ``outcome`` (`free`, `waited`, `reentered`, `resumed`, `busy`, `timeout`,
@@ -20,52 +20,52 @@ public enum LockNames {
     /// Counter: releases.
     ///
     /// Dimensions: ``store``, ``outcome`` (`released`, `alreadyLost`, `unknown`).
-    public static let releasesTotal = "holdfast_lock_releases_total"
+    package static let releasesTotal = "holdfast_lock_releases_total"
     /// Counter: renewals of single leases.
     ///
     /// Dimensions: ``store``, ``outcome`` (`renewed`, `lost`, `unknown`).
-    public static let renewalsTotal = "holdfast_lock_renewals_total"
+    package static let renewalsTotal = "holdfast_lock_renewals_total"
     /// Timer: seconds for a batch of renewals.
     ///
     /// Dimensions: ``store``.
-    public static let renewalSeconds = "holdfast_lock_renewal_seconds"
+    package static let renewalSeconds = "holdfast_lock_renewal_seconds"
     /// Counter: locks that were lost while in use.
     ///
     /// Dimensions: ``store``, ``reason``.
-    public static let lossesTotal = "holdfast_lock_losses_total"
+    package static let lossesTotal = "holdfast_lock_losses_total"
     /// Counter: requests to release a lock.
     ///
     /// Dimensions: ``store``.
-    public static let revocationsTotal = "holdfast_lock_revocations_total"
+    package static let revocationsTotal = "holdfast_lock_revocations_total"
     /// Counter: leases that were destroyed without a release.
     ///
     /// Dimensions: ``store``.
-    public static let abandonedTotal = "holdfast_lock_abandoned_total"
+    package static let abandonedTotal = "holdfast_lock_abandoned_total"
     /// Counter: work that continued after its lease had expired.
     ///
     /// Dimensions: ``store``.
-    public static let outlivedTotal = "holdfast_lock_outlived_total"
+    package static let outlivedTotal = "holdfast_lock_outlived_total"
     /// Counter: releases and withdrawals that failed and are repeated.
     ///
     /// Dimensions: ``store``.
-    public static let cleanUpFailuresTotal = "holdfast_lock_cleanup_failures_total"
+    package static let cleanUpFailuresTotal = "holdfast_lock_cleanup_failures_total"
     /// Counter: deadlocks found by this process, whether ended or only reported.
     ///
     /// Dimensions: ``store``.
-    public static let deadlocksTotal = "holdfast_lock_deadlocks_total"
+    package static let deadlocksTotal = "holdfast_lock_deadlocks_total"
     /// Counter: upgrades and downgrades.
     ///
     /// Dimensions: ``store``, ``mode`` (the new one).
-    public static let conversionsTotal = "holdfast_lock_conversions_total"
+    package static let conversionsTotal = "holdfast_lock_conversions_total"
     /// Counter: interruptions of a store's signals.
     ///
     /// Dimensions: ``store``.
-    public static let interruptionsTotal = "holdfast_lock_signal_interruptions_total"
+    package static let interruptionsTotal = "holdfast_lock_signal_interruptions_total"
 
     /// Timer: seconds for a call of the store.
     ///
     /// Dimensions: ``store``, ``call`` (the cases of ``StoreCall/Operation``), ``outcome`` (`answered`, `failed`).
-    public static let storeCallSeconds = "holdfast_store_call_seconds"
+    package static let storeCallSeconds = "holdfast_store_call_seconds"
 
     /// Gauge: the holders of all locks of a store, as a survey saw them.
     ///
@@ -78,19 +78,19 @@ public enum LockNames {
     /// Gauge: the longest time that one of these requests has been waiting, in seconds.
     ///
     /// Dimensions: ``store``.
-    public static let oldestWaitSeconds = "holdfast_lock_oldest_wait_seconds"
+    package static let oldestWaitSeconds = "holdfast_lock_oldest_wait_seconds"
     /// Gauge: the longest time that a holder has had a lock for which others wait, in seconds.
     ///
     /// Dimensions: ``store``.
-    public static let oldestBlockerSeconds = "holdfast_lock_oldest_blocker_seconds"
+    package static let oldestBlockerSeconds = "holdfast_lock_oldest_blocker_seconds"
     /// Gauge: the seconds since the last complete survey, or since the start if there was none.
     ///
     /// Dimensions: ``store``.
-    public static let surveyAgeSeconds = "holdfast_lock_survey_age_seconds"
+    package static let surveyAgeSeconds = "holdfast_lock_survey_age_seconds"
     /// Gauge: 1 while the store works, otherwise 0.
     ///
     /// Dimensions: ``store``.
-    public static let storeUp = "holdfast_store_up"
+    package static let storeUp = "holdfast_store_up"
 
     /// A gauge of `holdfast serve`: 1 for the verdict on health, and 0 for the three others.
     ///
@@ -100,55 +100,55 @@ public enum LockNames {
     /// A gauge of `holdfast serve`: the number of problems behind ``health``.
     ///
     /// Dimensions: `kind`.
-    public static let healthProblems = "holdfast_health_problems"
+    package static let healthProblems = "holdfast_health_problems"
 
     /// A gauge of `holdfast serve`: how many failures in a row stand behind one problem; 1 for a state that lasts.
     ///
     /// Dimensions: `kind`, and `subject`, which names a job, cache or process, but no lock.
-    public static let healthFailures = "holdfast_health_failures"
+    package static let healthFailures = "holdfast_health_failures"
 
     /// Counter: what became of the times of a schedule.
     ///
     /// Dimensions: ``store``, ``schedule``, ``outcome`` (the cases of ``JobEvent/Outcome``).
-    public static let jobRunsTotal = "holdfast_job_runs_total"
+    package static let jobRunsTotal = "holdfast_job_runs_total"
     /// Gauge: ``JobEvent/lastSuccess`` in seconds since 1970.
     ///
     /// Dimensions: ``store``, ``schedule``.
-    public static let jobLastSuccess = "holdfast_job_last_success_timestamp_seconds"
+    package static let jobLastSuccess = "holdfast_job_last_success_timestamp_seconds"
     /// Gauge: ``JobEvent/due`` in seconds since 1970.
     ///
     /// Dimensions: ``store``, ``schedule``.
-    public static let jobDue = "holdfast_job_due_timestamp_seconds"
+    package static let jobDue = "holdfast_job_due_timestamp_seconds"
     /// Gauge of `holdfast serve`: for how long a job should have succeeded, by the record of its schedule; otherwise 0.
     ///
     /// Dimensions: ``store``, ``schedule``.
-    public static let jobLateSeconds = "holdfast_job_late_seconds"
+    package static let jobLateSeconds = "holdfast_job_late_seconds"
     /// Gauge of `holdfast serve`: 1 while a job runs, otherwise 0.
     ///
     /// Dimensions: ``store``, ``schedule``.
-    public static let jobRunning = "holdfast_job_running"
+    package static let jobRunning = "holdfast_job_running"
 
     /// Gauge: always 1.
     ///
     /// Dimensions: ``version``. Observers of locks and of caches export it, so that it finds all programs that use
     /// Holdfast.
-    public static let buildInfo = "holdfast_build_info"
+    package static let buildInfo = "holdfast_build_info"
     /// Counter: commands that a server has answered.
     ///
     /// Dimensions: ``client``.
-    public static let networkCommandsTotal = "holdfast_network_commands_total"
+    package static let networkCommandsTotal = "holdfast_network_commands_total"
     /// Counter: writes to the socket of a server.
     ///
     /// Dimensions: ``client``.
-    public static let networkRoundTripsTotal = "holdfast_network_round_trips_total"
+    package static let networkRoundTripsTotal = "holdfast_network_round_trips_total"
     /// Counter: bytes that were sent to servers.
     ///
     /// Dimensions: ``client``.
-    public static let networkSentBytesTotal = "holdfast_network_sent_bytes_total"
+    package static let networkSentBytesTotal = "holdfast_network_sent_bytes_total"
     /// Counter: bytes that were received from servers.
     ///
     /// Dimensions: ``client``.
-    public static let networkReceivedBytesTotal = "holdfast_network_received_bytes_total"
+    package static let networkReceivedBytesTotal = "holdfast_network_received_bytes_total"
 
     /// Dimension: the short name of the store.
     ///
@@ -172,32 +172,32 @@ public enum LockNames {
     /// Log key and span attribute: the resource.
     public static let resource = "lock.resource"
     /// Log key and span attribute: the lock mode.
-    public static let lockMode = "lock.mode"
+    package static let lockMode = "lock.mode"
     /// Log key and span attribute: the owner.
     public static let owner = "lock.owner"
     /// Log key and span attribute: the fencing token.
     public static let fencingToken = "lock.fencing_token"
     /// Log key and span attribute: the result of the operation.
-    public static let lockOutcome = "lock.outcome"
+    package static let lockOutcome = "lock.outcome"
     /// Log key: the reason of a loss.
-    public static let lossReason = "lock.loss.reason"
+    package static let lossReason = "lock.loss.reason"
     /// Log key: the waiting time in seconds.
-    public static let waitDuration = "lock.wait.duration"
+    package static let waitDuration = "lock.wait.duration"
     /// Log key: how long the lock was held, in seconds.
-    public static let heldDuration = "lock.held.duration"
+    package static let heldDuration = "lock.held.duration"
     /// Log key: the time of the schedule that a run is for.
-    public static let jobTime = "job.time"
+    package static let jobTime = "job.time"
     /// Log key: what became of that time.
-    public static let jobOutcome = "job.outcome"
+    package static let jobOutcome = "job.outcome"
     /// Log key: how long the run took, in seconds.
-    public static let jobDuration = "job.duration"
+    package static let jobDuration = "job.duration"
     /// Log key: the error.
     public static let error = "error"
 
     /// Span: from the call to the grant.
-    public static let acquireSpan = "lock.acquire"
+    package static let acquireSpan = "lock.acquire"
     /// Span: from the call to the change of mode.
-    public static let convertSpan = "lock.convert"
+    package static let convertSpan = "lock.convert"
     /// Span: from the grant to the release.
-    public static let holdSpan = "lock.hold"
+    package static let holdSpan = "lock.hold"
 }

@@ -7,7 +7,7 @@ public import Tracing
 
 /// Records lock events as spans of swift-distributed-tracing.
 ///
-/// The span ``LockNames/acquireSpan`` covers the wait for a lock, and ``LockNames/holdSpan`` the time for which it is
+/// The span `LockNames.acquireSpan` covers the wait for a lock, and `LockNames.holdSpan` the time for which it is
 /// held. Spans are recorded when they have ended, as children of the current span of the calling task.
 public struct TracingObserver: LockObserver {
     private let tracer: (any Tracer)?

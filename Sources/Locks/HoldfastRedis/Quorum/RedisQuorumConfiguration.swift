@@ -22,9 +22,9 @@ public struct RedisQuorumConfiguration: Sendable, Hashable {
     /// The default of ``restartGuard``.
     public static let defaultRestartGuard: Duration = .seconds(60)
     /// The range of ``restartGuard``.
-    public static let restartGuards: ClosedRange<Duration> = .seconds(1) ... .seconds(86_400)
+    package static let restartGuards: ClosedRange<Duration> = .seconds(1) ... .seconds(86_400)
     /// How many servers are possible.
-    public static let serverCounts = 3...15
+    package static let serverCounts = 3...15
 
     /// Creates a configuration with defaults for some servers.
     ///

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// The first line at which an audit log is not as it was written.
-public struct AuditFault: Sendable, Hashable, CustomStringConvertible {
+package struct AuditFault: Sendable, Hashable, CustomStringConvertible {
     /// What is wrong.
-    public enum Problem: String, Sendable, Hashable, CaseIterable {
+    package enum Problem: String, Sendable, Hashable, CaseIterable {
         /// The content of an entry was changed.
         case changed
         /// Entries are missing between two others.
@@ -31,42 +31,42 @@ public struct AuditFault: Sendable, Hashable, CustomStringConvertible {
     }
 
     /// What is wrong.
-    public let problem: Problem
+    package let problem: Problem
     /// The file.
-    public let file: String
+    package let file: String
     /// The line in the file, from 1.
-    public let line: Int
+    package let line: Int
     /// What is wrong, in a few words that name the entries.
-    public let message: String
+    package let message: String
 
     /// The file, the line and the message.
-    public var description: String { "\(self.file), line \(self.line): \(self.message)" }
+    package var description: String { "\(self.file), line \(self.line): \(self.message)" }
 }
 
 /// What ``AuditVerification`` found out.
-public struct AuditReport: Sendable, Hashable {
+package struct AuditReport: Sendable, Hashable {
     /// The first fault; `nil` if the log is intact.
-    public internal(set) var fault: AuditFault?
+    package internal(set) var fault: AuditFault?
     /// The number of entries that are intact, up to the first fault.
-    public internal(set) var count = 0
+    package internal(set) var count = 0
     /// The number of the first entry; above 1 if older files were removed or not given.
-    public internal(set) var first: UInt64?
+    package internal(set) var first: UInt64?
     /// The last entry before the fault or the end, which can be noted for a later verification.
-    public internal(set) var head: AuditHead?
+    package internal(set) var head: AuditHead?
     /// The time of that entry.
-    public internal(set) var lastTime: String?
+    package internal(set) var lastTime: String?
     /// The number of entries that were written before the log had a key.
     ///
     /// Always 0 without keys, because nothing is known about signatures then.
-    public internal(set) var unsignedCount = 0
+    package internal(set) var unsignedCount = 0
     /// Whether the process that wrote the log ended in an orderly way.
     ///
     /// Otherwise it still runs, it crashed, or the end of the log is cut off.
-    public internal(set) var isClosed = false
+    package internal(set) var isClosed = false
     /// The number of times that a process began to write, although the one before had not ended in an orderly way.
     ///
     /// Each one is a crash, or an end that was cut off before the log went on.
-    public internal(set) var uncleanEndCount = 0
+    package internal(set) var uncleanEndCount = 0
     /// The number of incomplete lines, which a crash or a full disk leaves behind.
-    public internal(set) var incompleteCount = 0
+    package internal(set) var incompleteCount = 0
 }

@@ -9,7 +9,7 @@
 ///
 /// Without a key, somebody who can write the files can make a new chain that passes. Without a noted head, a missing end
 /// does not show.
-public struct AuditVerification: Sendable {
+package struct AuditVerification: Sendable {
     private let keys: [AuditKey]
     private let heads: [AuditHead]
 
@@ -18,7 +18,7 @@ public struct AuditVerification: Sendable {
     /// - Parameters:
     ///   - keys: The keys with which the log was signed; none to check hashes only.
     ///   - heads: Heads that were noted elsewhere.
-    public init(keys: [AuditKey] = [], heads: [AuditHead] = []) {
+    package init(keys: [AuditKey] = [], heads: [AuditHead] = []) {
         self.keys = keys
         self.heads = heads
     }
@@ -30,7 +30,7 @@ public struct AuditVerification: Sendable {
     /// - Parameter paths: The files of one log, in any order.
     /// - Returns: What was found.
     /// - Throws: ``AuditError`` if a file cannot be read, or a noted head was not signed with one of the keys.
-    public func verify(files paths: [String]) throws(AuditError) -> AuditReport {
+    package func verify(files paths: [String]) throws(AuditError) -> AuditReport {
         var check = AuditChainCheck(keys: self.keys, heads: self.heads)
         if let head = check.forgedHead {
             throw AuditError("the head of entry \(head.sequence) was not signed with a key that is given")

@@ -13,7 +13,7 @@ import Synchronization
 /// ```
 ///
 /// Each entry contains the hash of the one before, and is signed if the log has a key. `holdfast audit verify` and
-/// ``AuditVerification`` find entries that were changed, removed or added.
+/// `AuditVerification` find entries that were changed, removed or added.
 ///
 /// ``record(_:)`` does not wait for the file. When it cannot be written, entries wait in memory, and are dropped when
 /// there are too many; the log then records how many. ``recordDurably(_:)`` waits, and throws if its entry is not on the

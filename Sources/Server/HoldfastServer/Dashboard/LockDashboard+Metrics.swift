@@ -10,7 +10,7 @@ extension LockDashboard {
     /// Records the holders, the waiters and the longest wait of the store as gauges, with its state and their age.
     ///
     /// Call it before the metrics are exported, in one process only: all would report the same numbers. If the store
-    /// cannot be read, ``LockNames/storeUp`` becomes 0 and the gauges of its locks are removed.
+    /// cannot be read, `LockNames.storeUp` becomes 0 and the gauges of its locks are removed.
     ///
     /// - Parameters:
     ///   - store: The value of the dimension ``LockNames/store``, as for `MetricsObserver`.

@@ -25,7 +25,7 @@ import Synchronization
 /// Callers get the loaded value whatever the loader sets. A value with a time to live of zero or less is stale from the
 /// beginning, and is stored only where the options allow stale values. Other settings that are out of range are moved
 /// to the nearest valid value and counted in ``CacheStatistics/adjustedLoads``. A value with tags that a shared tier
-/// does not accept (more than ``CacheLimits/maximumTags``, an empty one, or one of more than ``CacheLimits/maximumTag``
+/// does not accept (more than `CacheLimits.maximumTags`, an empty one, or one of more than `CacheLimits.maximumTag`
 /// bytes) stays in the memory of this process and is counted in ``CacheStatistics/unshared``.
 ///
 /// Set tags as early as they are known. Otherwise a read after the invalidation of a tag waits for the old load before

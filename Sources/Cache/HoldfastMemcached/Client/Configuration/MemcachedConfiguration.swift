@@ -1,21 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastConnection
-public import HoldfastCore
-public import NIOCore
+package import HoldfastConnection
+package import HoldfastCore
+package import NIOCore
 
 /// The address of one server.
-public enum MemcachedAddress: Sendable, Hashable, CustomStringConvertible {
+package enum MemcachedAddress: Sendable, Hashable, CustomStringConvertible {
     /// A host name or an IP address, and a port.
     case host(String, port: Int)
     /// The path of a Unix socket.
     case socket(String)
 
     /// The default port of Memcached.
-    public static let defaultPort = 11_211
+    package static let defaultPort = 11_211
 
     /// `host:port`, or the path.
-    public var description: String {
+    package var description: String {
         switch self {
         case .host(let host, let port): host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
         case .socket(let path): path
@@ -24,11 +24,11 @@ public enum MemcachedAddress: Sendable, Hashable, CustomStringConvertible {
 }
 
 /// One of the servers that share the keys.
-public struct MemcachedServer: Sendable, Hashable {
+package struct MemcachedServer: Sendable, Hashable {
     /// The address.
-    public var address: MemcachedAddress
+    package var address: MemcachedAddress
     /// The name and weight, which decide about the keys of the server.
-    public var node: ServerRing.Node
+    package var node: ServerRing.Node
 
     /// Creates a server.
     ///
@@ -37,7 +37,7 @@ public struct MemcachedServer: Sendable, Hashable {
     ///   - name: The name by which keys are placed; `nil` for the address. With a name, a server can get another address
     ///     and keep its keys.
     ///   - weight: Its share of the keys beside the other servers, 1 or more.
-    public init(_ address: MemcachedAddress, name: String? = nil, weight: Int = 1) {
+    package init(_ address: MemcachedAddress, name: String? = nil, weight: Int = 1) {
         self.address = address
         self.node = ServerRing.Node(name ?? address.description, weight: weight)
     }
@@ -46,47 +46,47 @@ public struct MemcachedServer: Sendable, Hashable {
 /// The addresses of Memcached servers, and the options of their connections.
 ///
 /// The description never contains the password.
-public struct MemcachedConfiguration: Sendable {
+package struct MemcachedConfiguration: Sendable {
     /// The servers.
-    public var servers: [MemcachedServer]
+    package var servers: [MemcachedServer]
     /// How keys are placed on several servers.
-    public var placement: ServerRing.Placement
+    package var placement: ServerRing.Placement
     /// The user for servers that were started with a file of users (`-Y`); `nil` for none.
-    public var user: String?
+    package var user: String?
     /// The password of the user.
-    public var password: String?
+    package var password: String?
     /// The prefix of all keys of caches.
-    public var prefix: String
+    package var prefix: String
     /// The timeout of a call, including the time to connect.
-    public var timeout: Duration
+    package var timeout: Duration
     /// The number of connections to each server.
-    public var connections: Int
+    package var connections: Int
     /// The maximum size of a value that a server may send, in bytes.
-    public var maximumValue: Int
+    package var maximumValue: Int
     /// How many calls may wait on one connection before new ones are refused.
-    public var maximumPending: Int
+    package var maximumPending: Int
     /// The TLS settings; `nil` for unencrypted connections, unless ``secure`` is set.
-    public var tls: TLSSettings?
+    package var tls: TLSSettings?
     /// The time of silence after which TCP probes the server, from 1 s to 2 h; `nil` for no probes.
-    public var keepAlive: Duration? = KeepAlive.standard
+    package var keepAlive: Duration? = KeepAlive.standard
     /// Adds handlers of your own for TLS to the pipeline of a new connection, instead of ``tls``.
     ///
     /// The second argument is the host name of the server. The function is called on the event loop of the channel.
-    public var secure: (@Sendable (any Channel, String) throws -> Void)?
+    package var secure: (@Sendable (any Channel, String) throws -> Void)?
 
     /// The range of ``timeout``.
-    public static let timeouts: ClosedRange<Duration> = .milliseconds(10) ... .seconds(60)
+    package static let timeouts: ClosedRange<Duration> = .milliseconds(10) ... .seconds(60)
     /// The range of ``connections``.
-    public static let connectionCounts = 1...64
+    package static let connectionCounts = 1...64
     /// The maximum number of servers.
-    public static let maximumServers = 256
+    package static let maximumServers = 256
     /// The maximum length of ``prefix``, in bytes.
-    public static let maximumPrefix = 64
+    package static let maximumPrefix = 64
 
     /// Creates a configuration with defaults for all other settings.
     ///
     /// - Parameter servers: The servers.
-    public init(servers: [MemcachedServer] = [MemcachedServer(.host("127.0.0.1", port: MemcachedAddress.defaultPort))])
+    package init(servers: [MemcachedServer] = [MemcachedServer(.host("127.0.0.1", port: MemcachedAddress.defaultPort))])
     {
         self.servers = servers
         self.placement = .rendezvous
@@ -103,7 +103,7 @@ public struct MemcachedConfiguration: Sendable {
     /// Checks the settings.
     ///
     /// - Throws: ``MemcachedError`` with code ``MemcachedError/Code/invalidArgument`` if a setting is out of its range.
-    public func check() throws(MemcachedError) {
+    package func check() throws(MemcachedError) {
         guard (1...Self.maximumServers).contains(self.servers.count) else {
             throw Self.invalid("it has no server, or more than \(Self.maximumServers)")
         }
@@ -162,14 +162,14 @@ extension MemcachedConfiguration: TransportConfiguration {
 
 extension MemcachedConfiguration: CustomStringConvertible, CustomDebugStringConvertible, CustomReflectable {
     /// The URL without user, password and settings.
-    public var description: String {
+    package var description: String {
         let addresses = self.servers.map(\.address.description).joined(separator: ",")
         return "\(self.tls == nil ? "memcached" : Self.secureScheme)://\(addresses)"
     }
 
     /// The same as ``description``.
-    public var debugDescription: String { self.description }
+    package var debugDescription: String { self.description }
 
     /// Contains only the description, so that `dump` does not show the password.
-    public var customMirror: Mirror { Mirror(self, children: ["address": self.description]) }
+    package var customMirror: Mirror { Mirror(self, children: ["address": self.description]) }
 }

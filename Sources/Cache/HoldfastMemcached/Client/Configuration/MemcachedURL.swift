@@ -26,7 +26,7 @@ extension MemcachedConfiguration {
     ///
     /// - Parameter text: The URL. Errors never quote it, because it may contain a password.
     /// - Throws: ``MemcachedError`` with code ``MemcachedError/Code/invalidArgument`` if the URL is invalid.
-    public init(url text: String) throws(MemcachedError) {
+    package init(url text: String) throws(MemcachedError) {
         let url = try ServerURL(text) { Self.invalid("\($0); \(Self.form)") }
         let (path, login) = try (url.path(), url.login())
         let (servers, settings) = try (url.servers(defaultPort: MemcachedAddress.defaultPort), url.settings())

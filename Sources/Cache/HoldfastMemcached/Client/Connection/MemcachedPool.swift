@@ -7,13 +7,12 @@ import Synchronization
 ///
 /// They open at their first use. Each call goes to the next connection, and many calls share one without waiting for
 /// each other's answers.
-@_documentation(visibility: internal)
-public final class MemcachedPool: Sendable {
+package final class MemcachedPool: Sendable {
     /// How long the server may take to list its keys.
     private static let listing: Duration = .seconds(60)
 
     /// The server.
-    public let server: MemcachedServer
+    package let server: MemcachedServer
     private let configuration: MemcachedConfiguration
     private let connections: [MemcachedConnection]
     private let next = Atomic(0)
@@ -44,7 +43,7 @@ public final class MemcachedPool: Sendable {
     /// - Returns: An answer for each command, in order. An item that is missing or has changed is an answer, no error.
     /// - Throws: ``MemcachedError``; any of the commands may have taken effect then, unless the code says that nothing was
     ///   sent.
-    public func send(
+    package func send(
         _ commands: [MemcachedCommand],
         only process: MemcachedProcess? = nil
     ) async throws(MemcachedError) -> MemcachedAnswer {
@@ -68,7 +67,7 @@ public final class MemcachedPool: Sendable {
     ///
     /// - Parameter receive: Gets each key, percent-encoded as the server sends it, one after the other.
     /// - Throws: ``MemcachedError``, for example when the server lists for another client for too long.
-    public func listKeys(_ receive: @escaping @Sendable (Substring) -> Void) async throws(MemcachedError) {
+    package func listKeys(_ receive: @escaping @Sendable (Substring) -> Void) async throws(MemcachedError) {
         var configuration = self.configuration
         configuration.timeout = Self.listing
         let connection = MemcachedConnection(to: self.server.address, configuration: configuration)

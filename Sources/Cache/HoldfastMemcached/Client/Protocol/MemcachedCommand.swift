@@ -3,8 +3,7 @@
 package import NIOCore
 
 /// A command of the meta protocol, or one of the few text commands that it lacks.
-@_documentation(visibility: internal)
-public enum MemcachedCommand: Sendable {
+package enum MemcachedCommand: Sendable {
     /// Reads an item: `mg`.
     case get(MetaGet)
     /// Writes an item: `ms`.
@@ -28,12 +27,12 @@ public enum MemcachedCommand: Sendable {
     case login(user: String, password: String)
 
     /// The maximum length of a key, in bytes.
-    public static let maximumKey = 250
+    package static let maximumKey = 250
 
     /// Checks what the command contains.
     ///
     /// - Throws: ``MemcachedError`` with code ``MemcachedError/Code/invalidArgument``.
-    public func check() throws(MemcachedError) {
+    package func check() throws(MemcachedError) {
         switch self {
         case .get(let command): try Self.check(key: command.key)
         case .set(let command): try Self.check(key: command.key)
@@ -60,24 +59,23 @@ public enum MemcachedCommand: Sendable {
 }
 
 /// A read of an item.
-@_documentation(visibility: internal)
-public struct MetaGet: Sendable, Hashable {
+package struct MetaGet: Sendable, Hashable {
     /// The key.
-    public var key: String
+    package var key: String
     /// Whether the answer has the value.
-    public var returnsValue: Bool
+    package var returnsValue: Bool
     /// Creates an empty item when there is none, with this TTL in seconds.
     ///
     /// The answer tells one client that it created the item, see ``MemcachedReply/isWon``.
-    public var placeholderLife: UInt32?
+    package var placeholderLife: UInt32?
     /// Lets one client win the right to renew the item when fewer than this number of seconds are left.
-    public var renewBelow: UInt32?
+    package var renewBelow: UInt32?
     /// Sets the time to live of the item, in seconds.
-    public var touch: UInt32?
+    package var touch: UInt32?
     /// Leaves the value out if the item still has this CAS value.
     ///
     /// Servers before ``MemcachedProcess/Version/leavesOutKnownValues`` do not know this.
-    public var knownCAS: UInt64?
+    package var knownCAS: UInt64?
     /// Whether the answer has the size of the value.
     package var returnsSize = false
 
@@ -87,7 +85,7 @@ public struct MetaGet: Sendable, Hashable {
     ///   - key: The key.
     ///   - returnsValue: Whether the answer has the value.
     ///   - placeholderLife: Creates an empty item when there is none, with this TTL in seconds.
-    public init(_ key: String, returnsValue: Bool = true, placeholderLife: UInt32? = nil) {
+    package init(_ key: String, returnsValue: Bool = true, placeholderLife: UInt32? = nil) {
         self.key = key
         self.returnsValue = returnsValue
         self.placeholderLife = placeholderLife
@@ -98,10 +96,9 @@ public struct MetaGet: Sendable, Hashable {
 }
 
 /// A write of an item.
-@_documentation(visibility: internal)
-public struct MetaSet: Sendable, Hashable {
+package struct MetaSet: Sendable, Hashable {
     /// When a write takes effect.
-    public enum Condition: Sendable, Hashable {
+    package enum Condition: Sendable, Hashable {
         /// Always.
         case always
         /// If there is no item.
@@ -113,7 +110,7 @@ public struct MetaSet: Sendable, Hashable {
     }
 
     /// The TTL of an item.
-    public enum Life: Sendable, Hashable {
+    package enum Life: Sendable, Hashable {
         /// Until the server needs the memory.
         case unlimited
         /// A number of seconds, up to ``longest``.
@@ -124,21 +121,21 @@ public struct MetaSet: Sendable, Hashable {
         /// The longest time to live in seconds, 30 days.
         ///
         /// The server takes higher numbers for a date.
-        public static let longest: UInt32 = 30 * 24 * 60 * 60
+        package static let longest: UInt32 = 30 * 24 * 60 * 60
     }
 
     /// The key.
-    public var key: String
+    package var key: String
     /// Bytes that are stored before ``value``.
-    public var head: [UInt8]
+    package var head: [UInt8]
     /// The value.
-    public var value: [UInt8]
+    package var value: [UInt8]
     /// A number that the server stores with the value, and gives to every client that reads it.
-    public var clientFlags: UInt32
+    package var clientFlags: UInt32
     /// The TTL of the item.
-    public var life: Life
+    package var life: Life
     /// When the write takes effect.
-    public var condition: Condition
+    package var condition: Condition
 
     /// Creates a write.
     ///
@@ -148,7 +145,7 @@ public struct MetaSet: Sendable, Hashable {
     ///   - clientFlags: A number that is stored with the value.
     ///   - life: The TTL of the item.
     ///   - condition: When the write takes effect.
-    public init(
+    package init(
         _ key: String,
         value: [UInt8],
         clientFlags: UInt32 = 0,
@@ -165,19 +162,18 @@ public struct MetaSet: Sendable, Hashable {
 }
 
 /// A deletion of an item.
-@_documentation(visibility: internal)
-public struct MetaDelete: Sendable, Hashable {
+package struct MetaDelete: Sendable, Hashable {
     /// The key.
-    public var key: String
+    package var key: String
     /// Deletes the item only if it still has this CAS value; `nil` for always.
-    public var cas: UInt64?
+    package var cas: UInt64?
 
     /// Creates a deletion.
     ///
     /// - Parameters:
     ///   - key: The key.
     ///   - cas: The CAS value that the item must have; `nil` for any.
-    public init(_ key: String, cas: UInt64? = nil) {
+    package init(_ key: String, cas: UInt64? = nil) {
         self.key = key
         self.cas = cas
     }

@@ -3,21 +3,20 @@
 /// The process that answers on a connection.
 ///
 /// A server that was restarted is another process: it has forgotten all items, and its CAS values begin anew.
-@_documentation(visibility: internal)
-public struct MemcachedProcess: Sendable, Hashable {
+package struct MemcachedProcess: Sendable, Hashable {
     /// The version of a server.
-    public struct Version: Sendable, Hashable, Comparable, CustomStringConvertible {
+    package struct Version: Sendable, Hashable, Comparable, CustomStringConvertible {
         /// The first number, such as 1.
-        public let major: Int
+        package let major: Int
         /// The second number, such as 6.
-        public let minor: Int
+        package let minor: Int
         /// The third number, such as 18.
-        public let patch: Int
+        package let patch: Int
 
         /// Parses a version such as `1.6.18`; other text after the numbers is ignored.
         ///
         /// - Parameter text: The version string.
-        public init?(_ text: String) {
+        package init?(_ text: String) {
             let parts = text.split(separator: ".", maxSplits: 2).map { Int($0.prefix { $0.isASCII && $0.isNumber }) }
             let numbers = parts.compactMap(\.self)
             guard numbers.count == 3 else { return nil }
@@ -25,23 +24,23 @@ public struct MemcachedProcess: Sendable, Hashable {
         }
 
         /// Whether the server understands ``MetaGet/knownCAS``, which came with 1.6.40.
-        public var leavesOutKnownValues: Bool { (self.major, self.minor, self.patch) >= (1, 6, 40) }
+        package var leavesOutKnownValues: Bool { (self.major, self.minor, self.patch) >= (1, 6, 40) }
 
         /// Whether one version is older than another.
-        public static func < (left: Self, right: Self) -> Bool {
+        package static func < (left: Self, right: Self) -> Bool {
             (left.major, left.minor, left.patch) < (right.major, right.minor, right.patch)
         }
 
         /// The numbers with dots.
-        public var description: String { "\(self.major).\(self.minor).\(self.patch)" }
+        package var description: String { "\(self.major).\(self.minor).\(self.patch)" }
     }
 
     /// The version.
-    public let version: Version
+    package let version: Version
     /// When the process started, in seconds since 1970 by its own clock.
-    public let startedAt: UInt64
+    package let startedAt: UInt64
     /// The process id.
-    public let pid: Int
+    package let pid: Int
 
     /// The oldest version that the client works with: that of Debian 12.
     private static let oldest = "1.6.18"
@@ -81,10 +80,9 @@ public struct MemcachedProcess: Sendable, Hashable {
 }
 
 /// The answers to commands that were sent together.
-@_documentation(visibility: internal)
-public struct MemcachedAnswer: Sendable {
+package struct MemcachedAnswer: Sendable {
     /// An answer for each command, in order.
-    public let replies: [MemcachedReply]
+    package let replies: [MemcachedReply]
     /// The process that gave them.
-    public let process: MemcachedProcess
+    package let process: MemcachedProcess
 }

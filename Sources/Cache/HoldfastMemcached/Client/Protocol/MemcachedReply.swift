@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import NIOCore
+package import NIOCore
 
 /// The answer of a server to one command.
-@_documentation(visibility: internal)
-public struct MemcachedReply: Sendable, Hashable {
+package struct MemcachedReply: Sendable, Hashable {
     /// What became of the command.
-    public enum Status: Sendable, Hashable {
+    package enum Status: Sendable, Hashable {
         /// It was carried out, and the item exists (`HD`, `VA`, `MN`, `OK` …).
         case done
         /// There is no such item (`EN`, `NF`).
@@ -20,30 +19,30 @@ public struct MemcachedReply: Sendable, Hashable {
     }
 
     /// What became of the command.
-    public var status: Status
+    package var status: Status
     /// The value of the item, if it was asked for.
-    public var value: ByteBuffer?
+    package var value: ByteBuffer?
     /// The CAS value of the item; after a write the new one.
-    public var cas: UInt64 = 0
+    package var cas: UInt64 = 0
     /// The number that was stored with the value.
-    public var clientFlags: UInt32 = 0
+    package var clientFlags: UInt32 = 0
     /// The size of the value, if it was asked for.
     package var size: Int?
     /// The remaining TTL of the item in seconds; `nil` if it does not expire.
-    public var secondsLeft: UInt32?
+    package var secondsLeft: UInt32?
     /// Whether this client, and no other, should load the value.
-    public var isWon = false
+    package var isWon = false
     /// Whether another client was told already that it should load the value.
-    public var isTaken = false
+    package var isTaken = false
     /// Whether the item was marked as outdated.
-    public var isStale = false
+    package var isStale = false
     /// The rest of an answer in words: the version of the server, or the reason for a failure.
-    public var text = ""
+    package var text = ""
     /// The statistics.
-    public var statistics: [String: String] = [:]
+    package var statistics: [String: String] = [:]
 
     /// Creates an answer.
     ///
     /// - Parameter status: What became of the command.
-    public init(_ status: Status) { self.status = status }
+    package init(_ status: Status) { self.status = status }
 }
