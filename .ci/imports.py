@@ -52,6 +52,8 @@ def line_problem(module: str | None, line: str, previous: str) -> str | None:
     imported = found[1]
     if imported in C_LIBRARIES and module != "HoldfastSystem":
         return f"import HoldfastSystem instead of {imported}"
+    if imported == "FoundationEssentials" and module not in (None, "HoldfastSystem"):
+        return "import HoldfastSystem instead of FoundationEssentials"
     if imported == "FoundationEssentials" and "canImport(FoundationEssentials)" not in previous:
         return "macOS has no FoundationEssentials; import it under #if canImport(FoundationEssentials)"
     if imported == "HoldfastSystem" and "@_exported" in line:

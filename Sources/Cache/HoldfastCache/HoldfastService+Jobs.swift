@@ -2,13 +2,7 @@
 
 public import Holdfast
 public import HoldfastCore
-import HoldfastSystem
-
-#if canImport(FoundationEssentials)
-public import FoundationEssentials
-#else
-public import Foundation
-#endif
+public import HoldfastSystem
 
 extension HoldfastService {
     /// Runs a job at the times of a schedule, once for each time among all processes, for as long as this service runs.

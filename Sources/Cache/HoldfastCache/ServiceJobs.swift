@@ -2,13 +2,8 @@
 
 import Holdfast
 import HoldfastCore
+import HoldfastSystem
 import Synchronization
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// The schedules, campaigns and change feeds of a service.
 final class ServiceJobs: Sendable {

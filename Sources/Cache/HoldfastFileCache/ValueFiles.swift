@@ -6,12 +6,6 @@ import HoldfastCore
 import HoldfastSQLiteClient
 import HoldfastSystem
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// The large values of a cache, each in a file with a random name.
 ///
 /// A file is complete before an entry names it, and never changes. The directories are never removed, so that no writer

@@ -1,12 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
+import HoldfastSystem
 
 /// A reply of the JetStream API, with the parts that a bucket needs.
 struct JetStreamReply: Decodable {

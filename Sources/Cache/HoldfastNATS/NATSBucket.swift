@@ -5,13 +5,8 @@ import HoldfastConnection
 import HoldfastCore
 import HoldfastKeyValue
 import HoldfastRequestClient
+import HoldfastSystem
 import Synchronization
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// A key-value bucket of JetStream: the stream `KV_BUCKET`, with the subject `$KV.BUCKET.NAME` for each item.
 ///

@@ -7,12 +7,6 @@ import HoldfastSystem
 import Crypto
 #endif
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// The contents of a credentials file: the JWT of a user, and the NKey with which it signs the nonce of a server.
 ///
 /// Errors quote neither the file nor its path, which may be the contents by mistake. The key exists only inside a

@@ -6,12 +6,6 @@ import HoldfastConnection
 import HoldfastSystem
 import NIOCore
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// A message from a NATS server.
 struct NATSMessage: Sendable {
     let subject: Substring

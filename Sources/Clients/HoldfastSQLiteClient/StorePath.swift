@@ -3,12 +3,6 @@
 package import HoldfastCore
 import HoldfastSystem
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// The path of a database file, and the checks of whether it is safe to use.
 ///
 /// A user who can write to the file or replace it can take any lock and read the secret IDs of grants. Therefore the

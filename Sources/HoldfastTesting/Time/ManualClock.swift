@@ -1,13 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCore
+public import HoldfastSystem
 internal import Synchronization
-
-#if canImport(FoundationEssentials)
-public import FoundationEssentials
-#else
-public import Foundation
-#endif
 
 /// A clock whose time changes only when a test advances it.
 ///

@@ -7,12 +7,6 @@ import HoldfastWeb
 import HoldfastSystem
 import NIOHTTP1
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// A request whose response can come from the cache, and the rules for which stored responses it may get.
 struct CacheableClientRequest: Sendable {
     /// The request headers that only the server can answer.

@@ -1,14 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if HTTPClient
+package import HoldfastSystem
 public import HTTPTypes
 import HoldfastWeb
-
-#if canImport(FoundationEssentials)
-package import FoundationEssentials
-#else
-package import Foundation
-#endif
 
 /// The responses that a ``CachedHTTPClient`` stores, and the times for which it keeps them.
 public struct CachedHTTPClientConfiguration: Sendable {

@@ -1,15 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if HTTPClient
+import HoldfastSystem
 import AsyncHTTPClient
 import HoldfastWeb
 import NIOHTTP1
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 extension HTTPClientRequest {
     /// Returns the normalized URLs whose resources the request may have changed (RFC 9111, section 4.4).

@@ -1,17 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if HTTPClient
+import HoldfastSystem
 import AsyncHTTPClient
 import HTTPTypes
 import HoldfastWeb
 import NIOCore
 import NIOHTTP1
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// A request to the server, and the decision whether its response is stored.
 struct ClientFetch: Sendable {

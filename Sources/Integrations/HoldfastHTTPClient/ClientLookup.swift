@@ -1,18 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if HTTPClient
+import HoldfastSystem
 import AsyncHTTPClient
 import HTTPTypes
 import HoldfastCache
 import HoldfastWeb
 import NIOCore
 import NIOHTTP1
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// Finds the response to one request, in the cache or at the server.
 struct ClientLookup {

@@ -1,13 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Macros
-import HoldfastSystem
-
-#if canImport(FoundationEssentials)
-public import FoundationEssentials
-#else
-public import Foundation
-#endif
+public import HoldfastSystem
 import HoldfastCore
 
 /// Converts values to text for the keys of cached functions and the names of locks.

@@ -4,12 +4,6 @@ import HoldfastCore
 import HoldfastSQLiteClient
 import HoldfastSystem
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// The path of the lock file: the one that the user gave, or the default one.
 package struct LockFilePath: Sendable {
     /// The absolute path, or `nil` if there is none.

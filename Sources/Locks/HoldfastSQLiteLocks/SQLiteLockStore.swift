@@ -2,13 +2,8 @@
 
 public import HoldfastCore
 package import HoldfastSQLiteClient
+import HoldfastSystem
 import Synchronization
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// A store that keeps the locks of all processes of one machine in an SQLite file, without any setup.
 ///

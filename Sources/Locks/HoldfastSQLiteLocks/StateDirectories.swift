@@ -4,12 +4,6 @@ package import HoldfastCore
 import HoldfastSQLiteClient
 import HoldfastSystem
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// The two directories in which the programs of one user look for the default lock file.
 ///
 /// A login session can set `XDG_STATE_HOME`, but cron, sudo and ssh do not. A job must use the same locks in both

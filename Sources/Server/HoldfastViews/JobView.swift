@@ -4,12 +4,6 @@ package import Holdfast
 package import HoldfastCore
 package import HoldfastSystem
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// Shows the state of schedules, for people and for scripts.
 package enum JobView {
     /// A table with a row for each schedule.

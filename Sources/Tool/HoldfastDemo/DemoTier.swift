@@ -6,12 +6,6 @@ package import HoldfastCore
 import HoldfastSystem
 package import Synchronization
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// The shared tier of the cache in the demo: one entry in one file, which rejects writes with an older fencing token
 /// than it has seen.
 ///

@@ -1,16 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird
+import HoldfastSystem
 import ArgumentParser
 import HoldfastAlerts
 import HoldfastCommands
 import HoldfastConsole
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// Where the server sends alerts.
 struct AlertOptions: ParsableArguments {

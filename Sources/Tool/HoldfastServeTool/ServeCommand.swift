@@ -17,12 +17,6 @@ import HummingbirdCore
 import Logging
 import ServiceLifecycle
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// `holdfast serve`.
 struct ServeCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(

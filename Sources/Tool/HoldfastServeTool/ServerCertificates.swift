@@ -11,12 +11,6 @@ import NIOCore
 import NIOSSL
 import Synchronization
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// The certificate of the server and the authorities of its clients, as they were read last.
 final class ServerCertificates: Sendable {
     /// What a new connection gets.

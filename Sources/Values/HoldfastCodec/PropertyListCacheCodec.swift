@@ -1,12 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCache
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
+import HoldfastSystem
 
 /// A codec that stores values as binary property lists.
 public struct PropertyListCacheCodec<Value: Codable & Sendable>: CacheCodec {

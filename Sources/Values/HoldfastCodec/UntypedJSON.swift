@@ -3,12 +3,6 @@
 import HoldfastCache
 import HoldfastSystem
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// A JSON value that encodes itself in another format, or throws if that would change it.
 ///
 /// `{"$binary":"AQI="}` stands for `Data`, `{"$timestamp":"2026-12-21T07:00:00Z"}` for a `Date`, and `{"$double":"nan"}`

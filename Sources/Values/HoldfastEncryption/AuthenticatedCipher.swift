@@ -4,11 +4,7 @@
 // The keys of swift-crypto 3 are immutable, but not marked as Sendable.
 @preconcurrency import Crypto
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
+import HoldfastSystem
 
 /// An algorithm that encrypts and authenticates values.
 public enum EncryptionAlgorithm: String, Sendable, Hashable, CaseIterable {

@@ -5,12 +5,6 @@ import Crypto
 import HoldfastCache
 import HoldfastSystem
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// A secret key with the id under which encrypted values name it.
 ///
 /// No description contains the secret.

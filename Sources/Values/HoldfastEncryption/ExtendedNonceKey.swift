@@ -3,14 +3,9 @@
 #if Encryption
 // The keys of swift-crypto 3 are immutable, but not marked as Sendable.
 @preconcurrency import Crypto
+import HoldfastSystem
 import HoldfastCore
 import _CryptoExtras
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// A key of XAES-256-GCM, from which each nonce derives a key for AES-256-GCM.
 ///

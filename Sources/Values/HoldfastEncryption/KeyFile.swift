@@ -1,13 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Encryption
+public import HoldfastSystem
 import HoldfastCache
-
-#if canImport(FoundationEssentials)
-public import FoundationEssentials
-#else
-public import Foundation
-#endif
 
 /// The text in which people and programs keep the keys of caches: one key a line, and comments after `#`.
 ///

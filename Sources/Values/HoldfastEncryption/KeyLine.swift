@@ -1,14 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Encryption
+import HoldfastSystem
 import HoldfastCache
 import HoldfastCore
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// One line of a file of keys: the id, and in any order algorithm, role, time and secret; or a comment.
 struct KeyLine: Sendable {

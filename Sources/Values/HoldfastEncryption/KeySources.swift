@@ -3,12 +3,6 @@
 #if Encryption
 import HoldfastSystem
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 extension KeyRing {
     /// Creates a ring of the keys in a file's text.
     ///

@@ -1,10 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if canImport(FoundationEssentials)
-package import FoundationEssentials
-#else
-package import Foundation
-#endif
+package import HoldfastSystem
 
 extension Date {
     /// The time in UTC as ISO 8601, with as many digits of a second as keep it the same; `nil` if nine are too few.

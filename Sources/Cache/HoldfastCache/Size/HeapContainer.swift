@@ -1,10 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
+import HoldfastSystem
 
 /// A type of the standard library or of Foundation whose storage the estimate knows.
 protocol HeapContainer: SendableMetatype {

@@ -4,12 +4,6 @@ import Dispatch
 import HoldfastSystem
 import Synchronization
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// Runs a program for a sink.
 ///
 /// A thread of its own waits for the end, so that no thread of Swift's pool is blocked. The input is a deleted file and

@@ -1,10 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if canImport(FoundationEssentials)
-package import FoundationEssentials
-#else
-package import Foundation
-#endif
+package import HoldfastSystem
 
 /// Compares metrics with rules, and says which alerts begin and end.
 ///

@@ -1,10 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if canImport(FoundationEssentials)
-public import FoundationEssentials
-#else
-public import Foundation
-#endif
+public import HoldfastSystem
 
 /// A message: an alert begins, ends, or still fires.
 public struct Alert: Sendable, Hashable {

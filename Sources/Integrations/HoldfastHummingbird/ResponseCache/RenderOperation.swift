@@ -1,18 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird
+import HoldfastSystem
 import HTTPTypes
 import HoldfastCache
 import HoldfastCore
 import HoldfastWeb
 import Hummingbird
 import NIOCore
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// One call of the handler for a request whose response may be stored.
 ///

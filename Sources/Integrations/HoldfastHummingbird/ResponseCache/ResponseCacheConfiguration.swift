@@ -1,15 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird
+package import HoldfastSystem
 public import HTTPTypes
 import HoldfastWeb
 public import Hummingbird
-
-#if canImport(FoundationEssentials)
-package import FoundationEssentials
-#else
-package import Foundation
-#endif
 
 /// The parts of a request that cached responses depend on, and the responses that a ``ResponseCache`` stores.
 public struct ResponseCacheConfiguration: Sendable {

@@ -1,14 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird || HTTPClient
+package import HoldfastSystem
 package import HTTPTypes
 package import NIOCore
-
-#if canImport(FoundationEssentials)
-package import FoundationEssentials
-#else
-package import Foundation
-#endif
 
 /// An HTTP response in a cache.
 ///

@@ -1,15 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird || HTTPClient
+import HoldfastSystem
 import HoldfastCache
 import HTTPTypes
 import NIOCore
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// A codec that encodes responses for a shared tier.
 ///

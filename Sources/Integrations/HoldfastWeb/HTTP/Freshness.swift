@@ -1,13 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird || HTTPClient
+package import HoldfastSystem
 package import HTTPTypes
-
-#if canImport(FoundationEssentials)
-package import FoundationEssentials
-#else
-package import Foundation
-#endif
 
 /// The users of a cache (RFC 9111, section 1).
 package enum CacheAudience: Sendable, Hashable {

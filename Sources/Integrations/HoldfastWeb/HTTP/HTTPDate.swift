@@ -1,13 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird || HTTPClient
-import HoldfastSystem
-
-#if canImport(FoundationEssentials)
-package import FoundationEssentials
-#else
-package import Foundation
-#endif
+package import HoldfastSystem
 
 /// A parser for dates in HTTP headers (RFC 9110, section 5.6.7).
 package enum HTTPDate {

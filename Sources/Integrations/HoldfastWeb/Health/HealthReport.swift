@@ -1,14 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird || Vapor
+import HoldfastSystem
 import HTTPTypes
 import NIOCore
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// The health of a process.
 ///

@@ -1,15 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Hummingbird || Vapor
+import HoldfastSystem
 package import HTTPTypes
 import Logging
 package import NIOCore
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// A stored response to a request with an idempotency key.
 struct KeptResponse: Codable, Sendable, Equatable {

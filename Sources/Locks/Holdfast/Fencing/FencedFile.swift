@@ -2,13 +2,7 @@
 
 import Dispatch
 public import HoldfastCore
-import HoldfastSystem
-
-#if canImport(FoundationEssentials)
-public import FoundationEssentials
-#else
-public import Foundation
-#endif
+public import HoldfastSystem
 
 /// A file whose writes are protected by fencing tokens.
 ///

@@ -1,12 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
+import HoldfastSystem
 
 /// The format of a fenced file: the line `holdfast-fenced 1 TOKEN LENGTH`, followed by the value.
 enum FencedFileFormat {

@@ -1,12 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCore
-
-#if canImport(FoundationEssentials)
-public import FoundationEssentials
-#else
-public import Foundation
-#endif
+public import HoldfastSystem
 
 /// The state of a scheduled job in this process, reported when its schedule starts and after each run.
 public struct JobEvent: Sendable {

@@ -1,13 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastSystem
 public import Metrics
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// Records lock events as metrics of swift-metrics, with the names in ``LockNames``.
 ///

@@ -1,12 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
-
-#if canImport(FoundationEssentials)
-public import FoundationEssentials
-#else
-public import Foundation
-#endif
+public import HoldfastSystem
 
 /// An operation that took long, as ``SlowOperationLog`` records it.
 public struct SlowOperation: Sendable, Hashable, Codable {

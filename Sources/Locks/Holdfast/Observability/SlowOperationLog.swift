@@ -5,12 +5,6 @@ import HoldfastCore
 import HoldfastSystem
 import Synchronization
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// Records slow operations of stores and caches in a file, which `holdfast slow` shows.
 ///
 /// ```swift

@@ -1,13 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastSystem
 import Synchronization
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 /// Tells the observer what becomes of the times of a schedule, each outcome once.
 final class JobProgress: Sendable {

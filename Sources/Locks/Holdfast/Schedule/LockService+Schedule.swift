@@ -1,12 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCore
-
-#if canImport(FoundationEssentials)
-package import FoundationEssentials
-#else
-package import Foundation
-#endif
+package import HoldfastSystem
 
 extension LockService {
     /// Runs a job at the times of a schedule, once for each time among all processes that use the same name.

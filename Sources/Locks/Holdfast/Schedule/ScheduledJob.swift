@@ -1,12 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
+import HoldfastSystem
 
 /// The settings of a job that runs once for each time of a schedule among all processes.
 struct ScheduledJob: Sendable {

@@ -1,13 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 public import HoldfastCore
-import HoldfastSystem
-
-#if canImport(FoundationEssentials)
-public import FoundationEssentials
-#else
-public import Foundation
-#endif
+public import HoldfastSystem
 
 /// One run of a scheduled job.
 public struct ScheduledRun: Sendable {

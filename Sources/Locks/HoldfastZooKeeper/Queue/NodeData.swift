@@ -4,12 +4,6 @@ import HoldfastCore
 import HoldfastSystem
 import Synchronization
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// The data of Holdfast's nodes, which is a JSON object in UTF-8.
 ///
 /// ```

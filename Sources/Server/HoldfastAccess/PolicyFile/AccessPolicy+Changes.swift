@@ -1,10 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if canImport(FoundationEssentials)
-package import FoundationEssentials
-#else
-package import Foundation
-#endif
+package import HoldfastSystem
 
 /// What `holdfast tokens` does. Each function returns a new policy, whose text replaces the file.
 extension AccessPolicy {

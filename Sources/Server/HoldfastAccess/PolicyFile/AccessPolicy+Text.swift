@@ -1,12 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
+import HoldfastSystem
 
 extension AccessPolicy {
     /// Reads the JSON text of a policy.

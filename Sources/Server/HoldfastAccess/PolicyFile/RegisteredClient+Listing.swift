@@ -2,12 +2,6 @@
 
 package import HoldfastSystem
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 extension RegisteredClient {
     /// The client in lists, without the hashes of its tokens.
     package var listing: JSONValue {

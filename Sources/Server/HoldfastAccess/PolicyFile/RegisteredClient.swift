@@ -1,10 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if canImport(FoundationEssentials)
-package import FoundationEssentials
-#else
-package import Foundation
-#endif
+package import HoldfastSystem
 
 /// A client in a policy: how it proves who it is, and what it may do.
 package struct RegisteredClient: Sendable, Hashable {

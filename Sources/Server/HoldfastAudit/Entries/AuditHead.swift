@@ -2,12 +2,7 @@
 
 import Crypto
 import HoldfastCore
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
+import HoldfastSystem
 
 /// The end of an audit log at some time: the number and the hash of its last entry.
 ///

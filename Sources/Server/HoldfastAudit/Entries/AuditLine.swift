@@ -4,12 +4,6 @@ import Crypto
 import HoldfastCore
 import HoldfastSystem
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// Version 1 of the file format: one JSON object on each line.
 ///
 /// ```

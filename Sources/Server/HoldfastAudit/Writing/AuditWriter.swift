@@ -2,12 +2,6 @@
 
 import HoldfastSystem
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// Appends entries to a chain that continues from file to file.
 ///
 /// Its functions block. After an error, entries stay in the backlog, and the next call tries again.

@@ -8,12 +8,6 @@ import Hummingbird
 import NIOCore
 import ServiceLifecycle
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// A request to the API, with what is known of its client.
 struct APICall: Sendable {
     /// The largest body of a request.

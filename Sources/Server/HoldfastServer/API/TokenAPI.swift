@@ -7,12 +7,6 @@ import HoldfastCore
 import HoldfastSystem
 public import Hummingbird
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// Lets administrators list, add and remove the clients of an access file over HTTP.
 ///
 /// ```swift

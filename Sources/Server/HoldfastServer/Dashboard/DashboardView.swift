@@ -8,12 +8,6 @@ import HoldfastCore
 import HoldfastSystem
 import HoldfastViews
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// The JSON of the dashboard, which its page draws.
 struct DashboardView {
     let state: VisibleState

@@ -4,13 +4,7 @@ package import ArgumentParser
 package import HoldfastAudit
 import HoldfastConsole
 import HoldfastCore
-import HoldfastSystem
-
-#if canImport(FoundationEssentials)
-package import FoundationEssentials
-#else
-package import Foundation
-#endif
+package import HoldfastSystem
 
 /// `holdfast audit`.
 package struct AuditCommand: ParsableCommand {

@@ -7,12 +7,6 @@ import HoldfastCore
 import HoldfastEncryption
 import HoldfastSystem
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// `holdfast keys`.
 package struct KeysCommand: ParsableCommand {
     /// The name and the help text.

@@ -6,12 +6,6 @@ import HoldfastConsole
 import HoldfastCore
 import HoldfastSystem
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// `holdfast tokens`.
 package struct TokensCommand: ParsableCommand {
     /// The name and the help text.

@@ -5,12 +5,6 @@ package import HoldfastConsole
 package import HoldfastCore
 import HoldfastSystem
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// The source of a grant: a file, stdin or the environment.
 ///
 /// Arguments are not used, because `ps` shows them.

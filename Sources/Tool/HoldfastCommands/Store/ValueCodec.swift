@@ -3,13 +3,8 @@
 import ArgumentParser
 import HoldfastCache
 import HoldfastCodec
+import HoldfastSystem
 import HoldfastViews
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
 
 extension ValueCodec: ExpressibleByArgument {
     /// The codecs whose values can be made of JSON, without knowing their types.

@@ -8,12 +8,6 @@ import HoldfastConsole
 package import HoldfastSystem
 package import HoldfastViews
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 #if Encryption
 import HoldfastEncryption
 #endif

@@ -2,12 +2,6 @@
 
 import HoldfastSystem
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// A schema of JSON Schema, draft 2020-12, that JSON documents are checked against.
 ///
 /// A cache that reads what other services have written refuses values of a wrong form with it:

@@ -2,12 +2,6 @@
 
 import HoldfastSystem
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 /// Identifiers and references.
 extension JSONSchemaCompiler {
     /// Registers the identifiers of a schema.

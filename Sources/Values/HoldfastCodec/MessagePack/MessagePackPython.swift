@@ -2,12 +2,6 @@
 
 internal import HoldfastSystem
 
-#if canImport(FoundationEssentials)
-internal import FoundationEssentials
-#else
-internal import Foundation
-#endif
-
 // Values that Python's `msgpack` package reads as they were meant.
 
 extension MessagePackOutput {

@@ -3,12 +3,6 @@
 internal import HoldfastCache
 internal import HoldfastSystem
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 extension MessagePackOutput {
     func writeNil() { self.bytes.write(byte: MessagePackFormat.null) }
 

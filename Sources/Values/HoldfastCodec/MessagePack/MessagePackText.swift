@@ -2,12 +2,6 @@
 
 import HoldfastSystem
 
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
-
 extension MessagePackValue: CustomStringConvertible {
     /// The value as JSON on one line.
     ///

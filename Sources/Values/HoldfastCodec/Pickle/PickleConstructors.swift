@@ -1,10 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if canImport(FoundationEssentials)
-internal import FoundationEssentials
-#else
-internal import Foundation
-#endif
+import HoldfastSystem
 
 // What a pickle does with named types: it calls them, makes instances and gives these their state. Each case builds the
 // value that CPython would build, from arguments that are data.

@@ -1,10 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if canImport(FoundationEssentials)
-internal import FoundationEssentials
-#else
-internal import Foundation
-#endif
+import HoldfastSystem
 
 /// Turns the containers of a pickle into a ``PythonValue``, and counts what it contains.
 struct PickleConversion {

@@ -3,12 +3,6 @@
 internal import HoldfastCache
 internal import HoldfastSystem
 
-#if canImport(FoundationEssentials)
-internal import FoundationEssentials
-#else
-internal import Foundation
-#endif
-
 /// Encodes Swift values as pickles that Python programs load.
 ///
 /// | Swift | Python |

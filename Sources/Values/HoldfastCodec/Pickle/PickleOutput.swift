@@ -1,10 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if canImport(FoundationEssentials)
-internal import FoundationEssentials
-#else
-internal import Foundation
-#endif
+import HoldfastSystem
 
 /// The bytes of a pickle while it is written.
 struct PickleOutput {

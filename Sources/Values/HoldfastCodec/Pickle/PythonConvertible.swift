@@ -1,12 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastSystem
-
-#if canImport(FoundationEssentials)
-public import FoundationEssentials
-#else
-public import Foundation
-#endif
+public import HoldfastSystem
 
 /// A Swift type that has a counterpart in Python, so that it is encoded as one value.
 protocol PythonConvertible {

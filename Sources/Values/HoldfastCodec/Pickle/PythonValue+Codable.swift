@@ -1,12 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 internal import HoldfastCache
-
-#if canImport(FoundationEssentials)
-internal import FoundationEssentials
-#else
-internal import Foundation
-#endif
+import HoldfastSystem
 
 extension PythonValue: Codable {
     /// Decodes any value, also from other formats such as JSON.

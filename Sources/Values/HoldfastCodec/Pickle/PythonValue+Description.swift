@@ -1,10 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-#if canImport(FoundationEssentials)
-internal import FoundationEssentials
-#else
-internal import Foundation
-#endif
+import HoldfastSystem
 
 extension PythonValue: CustomStringConvertible {
     /// The value as one line that reads like JSON, for people and not for programs.

@@ -2,12 +2,7 @@
 
 import Crypto
 import HoldfastCore
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
+import HoldfastSystem
 
 /// The signature with which cashews protects its pickles against whoever can write to Redis.
 ///

@@ -3,12 +3,7 @@
 import HoldfastCache
 import HoldfastCodec
 import HoldfastCompression
-
-#if canImport(FoundationEssentials)
-import FoundationEssentials
-#else
-import Foundation
-#endif
+import HoldfastSystem
 
 /// The compression and the frame of values: what lies between the codec and the server.
 struct ValueSeal: Sendable {
