@@ -56,7 +56,7 @@ FUZZ_SECONDS ?= 20
 WITH ?=
 export WITH
 
-LIBRARIES := libhiredis-dev libpq-dev libsqlite3-dev zlib1g-dev liblzma-dev libzookeeper-mt-dev
+LIBRARIES := libhiredis-dev libpq-dev libsqlite3-dev zlib1g-dev libzookeeper-mt-dev
 COMPRESSIONS := liblz4-dev libsnappy-dev libzstd-dev
 ZOOKEEPER := libzookeeper-java libslf4j-java openjdk-17-jre-headless
 SERVERS := less tmux xz-utils redis-server postgresql pgbouncer memcached nats-server python3-pymemcache $(ZOOKEEPER)

@@ -133,7 +133,6 @@ area("C") {
     system("CPostgres", apt: "libpq-dev", brew: "libpq", pkgConfig: "libpq")
     system("CZooKeeper", apt: "libzookeeper-mt-dev", brew: "zookeeper")
     system("CZlib", apt: "zlib1g-dev")
-    system("CLzma", apt: "liblzma-dev")
     system("CLZ4", apt: "liblz4-dev", brew: "lz4", pkgConfig: "liblz4")
     system("CSnappy", apt: "libsnappy-dev", brew: "snappy")
     system("CZstd", apt: "libzstd-dev", brew: "zstd", pkgConfig: "libzstd")
@@ -217,7 +216,7 @@ area("Tool", if: isLinux) {
     module("HoldfastConsole", uses: ["CHoldfastProcess", "HoldfastTerminal"])
     module("HoldfastDemo", uses: cache + ["HoldfastConsole"])
     let parts = stores + tiers + values + operations + ["HoldfastKit", "HoldfastStoreCommands"]
-    module("HoldfastCommands", uses: parts + terminal + ["CZlib", "CLzma"] + arguments)
+    module("HoldfastCommands", uses: parts + terminal + arguments)
     program("HoldfastTool", uses: ["HoldfastCommands"])
     program("HoldfastServeTool", uses: ["HoldfastConsole"] + served + serverPackages + arguments)
     program("HoldfastDemoTool", uses: terminal + ["HoldfastSQLiteLocks"])
@@ -249,6 +248,9 @@ let keyClient =
     use("AsyncHTTPClient", from: "async-http-client", if: "HTTPClient", "Vapor")
     + use("NIOCore", "NIOHTTP1", "NIOPosix", from: "swift-nio", if: "HTTPClient", "Vapor")
 support("KeyTestSupport", in: "Keys", uses: ["CZlib"] + keyClient)
+let traces = module("CacheTraces", uses: cache)
+traces.path = "Benchmarks/CacheTraces"
+package.targets += [traces, program("HitRatio", uses: cache + ["CacheTraces"] + arguments, at: "Benchmarks/HitRatio")]
 
 tests("Base/Core", .unit)
 tests("Base/Text", .unit, uses: ["HoldfastMemcached", "HoldfastRedis", "HoldfastZooKeeper"])
@@ -264,7 +266,7 @@ tests("Locks/Postgres", .unit, .integration, .fault, uses: ["PostgresTestSupport
 tests("Locks/PostgresOrders", .fault, uses: ["PostgresTestSupport"])
 tests("Locks/ZooKeeper", .unit, uses: ["ZooKeeperTestSupport"] + recorders)
 tests("Locks/ZooKeeper", .fault, uses: ["ZooKeeperTestSupport"] + recorders, scripts: ["Partners"])
-tests("Cache/Cache", .unit, .fault, uses: ["CacheTestSupport"] + recorders)
+tests("Cache/Cache", .unit, .fault, uses: ["CacheTestSupport", "CacheTraces"] + recorders)
 tests("Cache/RedisCache", .unit, .integration, uses: ["RedisTestSupport"])
 tests("Cache/RedisCache", .fault, uses: ["RedisTestSupport", "CacheTestSupport"])
 let postgresCache: Uses = ["PostgresTestSupport", "HoldfastPostgresCache", "HoldfastKit", "HoldfastPostgresKit"]

@@ -116,7 +116,7 @@ class Check:
     def c_compiles(self) -> bool:
         """Compiles the C targets. Those of Sources/Tool need Linux."""
         files = [*ROOT.glob("Sources/C/*/*.c"), *ROOT.glob("Sources/C/*/shim.h")]
-        files = [file for file in files if file.parent.name != "CLzma" and not (self.is_mac and "HoldfastProcess" in file.parent.name)]
+        files = [file for file in files if not (self.is_mac and "HoldfastProcess" in file.parent.name)]
         flags = ["-target", self.system["target"], "-fsyntax-only", "-Wall", "-Werror", "-Wno-macro-redefined", *self.clang]
         flags += ["-Wno-unused", "-Wno-pragma-once-outside-header", "-x", "c"]
         return not [file for file in files if not run(TOOLCHAIN / "bin" / "clang", *flags, f"-I{file.parent}/include", file)]

@@ -15,7 +15,7 @@ import Synchronization
 /// It learns which keys are read together: the parts of a page, the objects of a request. Values are loaded in the
 /// background, with the locks and the tier of a shared cache. While most of them are not read afterwards, the prefetcher
 /// only tries from time to time whether that has changed. Prefetching makes reads faster and costs the source some more
-/// loads; `holdfast bench hit-ratio --prefetch` shows both for a recorded trace.
+/// loads; `Benchmarks/HitRatio` shows both for a recorded trace.
 ///
 /// A prefetch does not store that a key has no value.
 ///

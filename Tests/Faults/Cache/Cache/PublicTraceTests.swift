@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import CacheTraces
 import HoldfastCache
 import HoldfastTestSupport
 import Testing

@@ -52,7 +52,7 @@ struct CommandTests {
     @Test(arguments: [
         "", "run", "elect", "acquire", "renew", "release", "ls", "show", "why", "graph", "watch", "revoke", "doctor",
         "monitoring", "monitoring export",
-        "bench", "bench hit-ratio", "demo", "cache", "cache get", "cache set", "cache rm", "cache invalidate",
+        "bench", "bench codec", "demo", "cache", "cache get", "cache set", "cache rm", "cache invalidate",
         "cache invalidate-table",
         "cache ls", "cache stats", "cache explain", "cache warm",
     ])

@@ -51,7 +51,7 @@ package struct BenchCommand: AsyncParsableCommand {
             If workers share a lock, handoffs_per_s counts changes of the owner, handoff_p50_us is the median time \
             from a release to the next holder, jain is the fairness index of the workers' shares, and overlaps must be 0.
             """,
-        subcommands: [HitRatioCommand.self, CodecBenchCommand.self, TierBenchCommand.self]
+        subcommands: [CodecBenchCommand.self, TierBenchCommand.self]
     )
 
     @Option(

@@ -85,15 +85,24 @@ package struct TraceSimulator<Policy: EvictionPolicy>: Sendable {
         self.evicted.removeAll(keepingCapacity: true)
     }
 
-    /// Simulates all accesses of a trace.
-    package mutating func run(_ reader: inout TraceReader) throws(TraceError) {
-        while let request = try reader.next() { self.access(request) }
-    }
-
     /// The finalizer of SplitMix64.
     private static func mix(_ key: UInt64) -> UInt64 {
         var mixed = (key ^ (key >> 30)) &* 0xBF58_476D_1CE4_E5B9
         mixed = (mixed ^ (mixed >> 27)) &* 0x94D0_49BB_1331_11EB
         return mixed ^ (mixed >> 31)
+    }
+}
+
+/// An access.
+package struct TraceRequest: Sendable, Hashable {
+    /// The key.
+    package var key: UInt64
+    /// The size in bytes; 1 in formats without sizes.
+    package var size: Int
+
+    /// Creates an access.
+    package init(key: UInt64, size: Int = 1) {
+        self.key = key
+        self.size = size
     }
 }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import HoldfastCache
+
 /// The policies by name.
 package enum TracePolicy: String, Sendable, CaseIterable {
     case lru
@@ -20,8 +22,6 @@ package enum TracePolicy: String, Sendable, CaseIterable {
     }
 
     /// Replays requests.
-    ///
-    /// Defined here, so that the compiler specializes the simulator for each policy.
     ///
     /// - Parameters:
     ///   - requests: The requests, in order.

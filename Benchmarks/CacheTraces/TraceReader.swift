@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import HoldfastCache
 import HoldfastSystem
 
 /// Reads the accesses of a trace one by one.

@@ -18,20 +18,6 @@ package enum TraceFormat: String, Sendable, CaseIterable {
     case oracle
 }
 
-/// An access.
-package struct TraceRequest: Sendable, Hashable {
-    /// The key.
-    package var key: UInt64
-    /// The size in bytes; 1 in formats without sizes.
-    package var size: Int
-
-    /// Creates an access.
-    package init(key: UInt64, size: Int = 1) {
-        self.key = key
-        self.size = size
-    }
-}
-
 /// An error of a trace.
 package enum TraceError: Error, Sendable, Hashable {
     /// This line does not match the format.
@@ -42,6 +28,6 @@ package enum TraceError: Error, Sendable, Hashable {
     case truncated(Int)
     /// The file cannot be read; with the error number of the system.
     case unreadable(Int32)
-    /// The source of the bytes failed, such as a decompressor.
+    /// The source of the bytes failed.
     case source(String)
 }
