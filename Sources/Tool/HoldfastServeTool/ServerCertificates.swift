@@ -105,8 +105,7 @@ final class ServerCertificates: Sendable {
     /// The content of a file as UTF-8 without a byte order mark, which would hide the first certificate.
     private static func bytes(of path: String) throws -> [UInt8] {
         guard access(path, R_OK) == 0 else { throw CommandFailure(setting: "cannot read \(path): \(Errno.text)") }
-        let bytes = Array(FileManager.default.contents(atPath: path) ?? Data())
-        return TextEncoding.text(of: bytes).map { Array($0.utf8) } ?? bytes
+        return Array(try TextFile.text(at: path, failingWith: ExitStatus.configuration).utf8)
     }
 
     // MARK: - Connections

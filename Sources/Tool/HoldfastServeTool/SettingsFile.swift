@@ -54,7 +54,7 @@ struct SettingsFile {
         do { file = try FileDescriptor(opening: self.path, flags: O_RDONLY, followsLinks: true) } catch {
             throw CommandFailure(setting: "cannot read \(self.path): \(error.reason)")
         }
-        let text = try SecretFile.text(from: file.rawValue, named: TerminalText.escaped(self.path))
+        let text = try SecretFile.text(of: file, at: self.path)
         // A template that failed leaves such a file.
         guard !text.allSatisfy(\.isWhitespace) else {
             throw CommandFailure(setting: "\(self.path) is empty; write settings into it, or leave --config out")

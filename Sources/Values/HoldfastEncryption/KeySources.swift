@@ -83,30 +83,11 @@ extension KeyFile {
                 source: path
             )
         }
-        try self.init(bytes: bytes, source: path)
-    }
-
-    /// Decodes UTF-8, and UTF-16 with a byte order mark.
-    init(bytes: [UInt8], source: String) throws(KeyRingError) {
-        let isLittle = bytes.starts(with: [0xFF, 0xFE])
-        if isLittle || bytes.starts(with: [0xFE, 0xFF]) {
-            let units = stride(from: 2, to: bytes.count - 1, by: 2).map { index in
-                let (first, second) = (UInt16(bytes[index]), UInt16(bytes[index + 1]))
-                return isLittle ? second << 8 | first : first << 8 | second
-            }
-            try self.init(String(decoding: units, as: UTF16.self), source: source)
-            return
+        var encoding = String.Encoding.utf8
+        guard let text = try? String(contentsOfFile: path, usedEncoding: &encoding) else {
+            throw KeyRingError("the file cannot be read as text; save it as UTF-8", source: path)
         }
-        guard let text = String(validating: bytes, as: UTF8.self) else {
-            let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
-            let line = lines.firstIndex { String(validating: $0, as: UTF8.self) == nil }
-            throw KeyRingError(
-                "there are characters that are not UTF-8; save the file as UTF-8",
-                source: source,
-                line: line.map { $0 + 1 }
-            )
-        }
-        try self.init(text, source: source)
+        try self.init(text, source: path)
     }
 
     /// The reason why a file is not safe for secrets, with a step that corrects it; `nil` if it is safe.

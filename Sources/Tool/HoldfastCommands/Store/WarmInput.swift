@@ -31,9 +31,6 @@ final class WarmInput {
     /// - Throws: ``CommandFailure``.
     init(_ file: String) throws { self.reader = try InputReader(file, isText: true) }
 
-    /// The name of the encoding, if it is not UTF-8.
-    var encoding: String? { self.reader.encoding.flatMap { $0 == .utf8 ? nil : $0.rawValue } }
-
     /// Whether the input can be read a second time.
     var isFile: Bool { self.reader.isFile }
 

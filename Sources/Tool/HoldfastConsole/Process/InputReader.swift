@@ -23,8 +23,8 @@ package final class InputReader {
     private var start = 0
     private var isAtEnd = false
 
-    /// Converts the input to UTF-8; `nil` to read bytes unchanged.
-    private var decoder: TextDecoder?
+    /// The whole content of a text file in UTF-8; `nil` for other input, which is read in parts.
+    private let text: [UInt8]?
     /// The position at which reading began; `nil` if the input can be read only once.
     private let origin: off_t?
 
@@ -32,7 +32,7 @@ package final class InputReader {
     ///
     /// - Parameters:
     ///   - path: The file, or `-` for stdin.
-    ///   - isText: Whether to remove a byte order mark and convert UTF-16 to UTF-8.
+    ///   - isText: Whether a file is read at once, in any Unicode encoding. Standard input and pipes are not converted.
     /// - Throws: ``CommandFailure``.
     package init(_ path: String, isText: Bool = false) throws {
         let name = path == "-" ? "stdin" : TerminalText.escaped(path)
@@ -41,7 +41,15 @@ package final class InputReader {
         self.origin = offset < 0 ? nil : offset
         self.name = name
         self.file = file
-        self.decoder = isText ? TextDecoder() : nil
+        let isTextFile = isText && offset >= 0 && path != "-"
+        self.text = isTextFile ? Array(try TextFile.text(at: path, failingWith: ExitStatus.dataError).utf8) : nil
+        self.begin()
+    }
+
+    private func begin() {
+        self.buffer = self.text ?? []
+        self.start = 0
+        self.isAtEnd = self.text != nil
     }
 
     private static func open(_ path: String, named name: String) throws -> FileDescriptor {
@@ -51,16 +59,12 @@ package final class InputReader {
         }
     }
 
-    /// The encoding of the text; `nil` before the first read, and for bytes.
-    package var encoding: TextDecoder.Encoding? { self.decoder?.encoding }
-
     /// Returns to the beginning.
     ///
     /// - Returns: Whether this is possible; a pipe can be read only once.
     package func rewind() -> Bool {
         guard let origin, lseek(self.file.rawValue, origin, SEEK_SET) == origin else { return false }
-        (self.buffer, self.start, self.isAtEnd) = ([], 0, false)
-        if self.decoder != nil { self.decoder = TextDecoder() }
+        self.begin()
         return true
     }
 
@@ -76,11 +80,12 @@ package final class InputReader {
         return self.start < self.buffer.count ? Array(self.buffer[self.start...]) : nil
     }
 
-    /// The first byte that is not white space, which stays in the buffer; `nil` if there is none.
+    /// The first byte that is neither white space nor a byte order mark, which stays in the buffer; `nil` if there is none.
     ///
     /// - Throws: ``CommandFailure``, or `CancellationError`.
     package func firstSign() async throws -> UInt8? {
         while true {
+            if self.start == 0, JSONCheck.hasMark(self.buffer) { self.start = 3 }
             let sign = self.buffer[self.start...].first {
                 $0 != 0x20 && $0 != 0x09 && $0 != 0x0A && $0 != 0x0D
             }
@@ -139,16 +144,6 @@ package final class InputReader {
             throw CommandFailure(error, to: "read", name: self.name)
         }
         self.isAtEnd = bytes.isEmpty
-        guard let text = self.decoder?.decode(bytes[...], isAtEnd: bytes.isEmpty) else {
-            guard self.decoder == nil else {
-                throw CommandFailure(
-                    ExitStatus.dataError,
-                    message: "\(self.name) looks like UTF-16, but is damaged or not text"
-                )
-            }
-            self.buffer += bytes
-            return
-        }
-        self.buffer += text
+        self.buffer += bytes
     }
 }

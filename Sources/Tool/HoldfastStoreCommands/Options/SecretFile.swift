@@ -2,7 +2,7 @@
 
 import Holdfast
 import HoldfastCore
-import HoldfastSystem
+package import HoldfastSystem
 import HoldfastTerminal
 import Synchronization
 
@@ -27,7 +27,7 @@ package enum SecretFile {
             if status.isRegularFile, let problem = Self.problem(with: status, of: path, user: geteuid()) {
                 throw CommandFailure(ExitStatus.configuration, message: "\(shown) \(problem)")
             }
-            let text = try Self.text(from: file.rawValue, named: shown)
+            let text = try Self.text(of: file, at: path)
             if !status.isRegularFile { Self.pipes.withLock { $0[path] = text } }
             return text
         } catch let error as FileError {
@@ -98,7 +98,17 @@ package enum SecretFile {
         return (String(match.output.1), URLText.trimmed(String(value[..<end])))
     }
 
-    /// Reads a descriptor to its end.
+    /// Reads an open file, or a pipe, which must have UTF-8.
+    package static func text(of file: borrowing FileDescriptor, at path: String) throws -> String {
+        let shown = TerminalText.escaped(path)
+        let status = try file.status()
+        guard status.isRegularFile, status.st_size <= Self.maximumLength else {
+            return try Self.text(from: file.rawValue, named: shown)
+        }
+        return try TextFile.text(at: path, failingWith: ExitStatus.configuration)
+    }
+
+    /// Reads UTF-8 from a descriptor to its end.
     package static func text(from descriptor: Int32, named name: String) throws -> String {
         let bytes: [UInt8]
         do { bytes = try FileDescriptor(borrowing: descriptor).readToEnd(limit: Self.maximumLength) } catch {
@@ -107,7 +117,7 @@ package enum SecretFile {
         guard bytes.count <= Self.maximumLength else {
             throw CommandFailure(ExitStatus.configuration, message: "\(name) is too long to be a grant or a URL")
         }
-        guard let text = TextEncoding.text(of: bytes) else {
+        guard let text = String(bytes: bytes, encoding: .utf8) else {
             throw CommandFailure(ExitStatus.configuration, message: "\(name) is not UTF-8 text; save it as UTF-8")
         }
         return text

@@ -205,8 +205,8 @@ struct CacheInputTests {
     }
 
     /// A text as Windows programs write it.
-    private static func utf16(_ text: String, isBigEndian: Bool = false, hasMark: Bool = true) -> [UInt8] {
-        ((hasMark ? "\u{FEFF}" : "") + text).utf16.flatMap { unit -> [UInt8] in
+    private static func utf16(_ text: String, isBigEndian: Bool = false) -> [UInt8] {
+        ("\u{FEFF}" + text).utf16.flatMap { unit -> [UInt8] in
             let (high, low) = (UInt8(unit >> 8), UInt8(truncatingIfNeeded: unit))
             return isBigEndian ? [high, low] : [low, high]
         }
@@ -219,22 +219,28 @@ struct CacheInputTests {
         let text = #"{"key":"k","value":"Größe 👍"}"#
         let files: [[UInt8]] = [
             Array("\u{FEFF}\(text)".utf8), Self.utf16(text), Self.utf16(text, isBigEndian: true),
-            Self.utf16(text + "\r\n", hasMark: false), Self.utf16("[\(text)]"),
+            Self.utf16(text + "\r\n"), Self.utf16("[\(text)]"),
         ]
         for (number, bytes) in files.enumerated() {
             let file = stage.directory.fresh("input")
             try Data(bytes).write(to: URL(filePath: file))
             let warm = try await stage.run("warm", name, file)
             #expect(warm.status == 0 && warm.output == "loaded 1 of 1 lines\n", "\(number): \(warm.errors)")
-            #expect(warm.errors.contains("UTF-16") == (number > 0))
             #expect(try await stage.run("get", name, "k", "--raw").output == "Größe 👍")
             #expect(try await stage.run("rm", name, "k").output == "removed 1 key\n")
         }
+        let script = #"cat '\#(try stage.file("\u{FEFF}[\(text)]"))' | "$HOLDFAST" cache warm '\#(name)' -"#
+        let piped = try await HoldfastProcess.run(
+            ["run", name, "--", "sh", "-c", script],
+            in: stage.directory,
+            variables: ["HOLDFAST_STORE": stage.url]
+        )
+        #expect(piped.output == "loaded 1 of 1 lines\n", "\(piped.errors)")
         let latin = stage.directory.fresh("input")
         try Data(#"{"key":"k","value":"Gr"#.utf8 + [0xF6] + #"e"}"#.utf8).write(to: URL(filePath: latin))
         let warm = try await stage.run("warm", name, latin)
         #expect(
-            warm.status == 65 && warm.errors.contains("line 1: it is not JSON, column 23: this is not UTF-8"),
+            warm.status == 65 && warm.errors.contains("save it as UTF-8"),
             "\(warm.errors)"
         )
     }

@@ -109,7 +109,7 @@ package struct CacheSetCommand: AsyncParsableCommand {
     private func json() async throws -> JSONText {
         var bytes = Array(self.value.utf8)
         if self.value == "-" {
-            let input = try InputReader("-", isText: !self.raw)
+            let input = try InputReader("-")
             guard let all = try await input.all(limit: CacheLimits.largestValue) else {
                 throw CommandFailure(
                     ExitStatus.configuration,
@@ -117,18 +117,13 @@ package struct CacheSetCommand: AsyncParsableCommand {
                 )
             }
             bytes = all
-            if let encoding = input.encoding, encoding != .utf8 {
-                Output.note("the value is \(encoding.rawValue); it is converted to UTF-8")
-            }
         }
         if self.raw {
-            let encoding = TextDecoder.detect(bytes).encoding
-            guard encoding == .utf8, let text = String(validating: bytes, as: UTF8.self) else {
-                let name = encoding == .utf8 ? "" : " but \(encoding.rawValue)"
+            guard let text = String(validating: bytes, as: UTF8.self) else {
                 throw CommandFailure(
                     ExitStatus.dataError,
                     message:
-                        "the value is not UTF-8\(name); nothing was stored (`iconv -t UTF-8 -f ENCODING` converts it)"
+                        "the value is not UTF-8; nothing was stored (`iconv -t UTF-8 -f ENCODING` converts it)"
                 )
             }
             return JSONText(string: text)

@@ -33,7 +33,7 @@ package struct CacheWarmCommand: AsyncParsableCommand {
     )
 
     @OptionGroup var target: CacheTarget
-    @Argument(help: "The input file, or - for stdin.") var file: String
+    @Argument(help: "The input file, or - for UTF-8 on stdin, which may be larger than memory.") var file: String
     @Flag(name: .customLong("if-absent"), help: "Keep existing entries that services can still use.")
     var onlyIfAbsent = false
     @Flag(name: .customLong("skip-bad"), help: "Skip lines that are wrong, and store the others.")
@@ -173,7 +173,7 @@ final class CacheWarming: Sendable {
     func load(_ file: String, skipsBad: Bool) async throws {
         let input = try WarmInput(file)
         var rest = skipsBad ? nil : try await self.check(input)?[...]
-        defer { self.noteOthers(input.encoding) }
+        defer { self.noteOthers() }
         if self.isAllOrNothing {
             guard self.counts.bad == 0 else { return }
             if rest == nil {
@@ -226,9 +226,8 @@ final class CacheWarming: Sendable {
     }
 
     /// Prints the messages that concern the whole input.
-    private func noteOthers(_ encoding: String?) {
+    private func noteOthers() {
         let counts = self.counts
-        if let encoding { Output.note("the input is \(encoding); it is converted to UTF-8") }
         if counts.lines == 0 { Output.note("the input is empty") }
         let unnamed = counts.bad - Self.mostNamed
         if unnamed > 0 { Output.note("and \(unnamed) more lines are wrong") }

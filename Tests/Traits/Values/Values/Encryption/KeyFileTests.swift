@@ -12,6 +12,15 @@ struct KeyFileTests {
     private static let secret = SampleKeys.base64
     private static let line = "1f3a9c02 xaes-256-gcm primary \(Self.secret)"
 
+    private static func file(with bytes: [UInt8]) throws -> KeyFile {
+        let path = "/tmp/holdfast-keys-\(UUID())"
+        defer { unlink(path) }
+        try #require(
+            FileManager.default.createFile(atPath: path, contents: Data(bytes), attributes: [.posixPermissions: 0o600])
+        )
+        return try KeyFile(contentsOf: path)
+    }
+
     /// Whether a text has the sample key, by its id and by opening a value.
     private static func check(_ ring: KeyRing, _ algorithm: EncryptionAlgorithm = .xaes256GCM) throws {
         let expected = try KeyRing(
@@ -54,12 +63,10 @@ struct KeyFileTests {
         for bytes in [
             units.flatMap { [UInt8($0 & 0xFF), UInt8($0 >> 8)] }, units.flatMap { [UInt8($0 >> 8), UInt8($0 & 0xFF)] },
         ] {
-            try Self.check(KeyRing(KeyFile(bytes: bytes, source: "f")))
+            try Self.check(KeyRing(Self.file(with: bytes)))
         }
-        // Half a character at the end is ignored.
-        for length in [2, 3] {
-            #expect(try KeyFile(bytes: Array([0xFF, 0xFE, 0x23].prefix(length)), source: "f").entries.isEmpty)
-        }
+        let latin = #expect(throws: KeyRingError.self) { try Self.file(with: [0x23, 0xFC]) }
+        #expect(latin?.description.contains("save it as UTF-8") == true)
     }
 
     @Test(arguments: EncryptionAlgorithm.allCases)
