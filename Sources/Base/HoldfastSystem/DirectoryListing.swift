@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// Lists directories.
+///
+/// `FileManager` cannot list a directory by its descriptor.
 package enum DirectoryListing {
     /// Returns the names in a directory except `.` and `..`; none if it cannot be read.
     ///

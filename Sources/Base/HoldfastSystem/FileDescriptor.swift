@@ -4,6 +4,8 @@
 ///
 /// Its functions repeat system calls that a signal interrupts. They block, so do not call them on Swift's concurrency
 /// pool unless the file is small.
+///
+/// swift-system would be one more package for every user, and has neither `flock` nor `fsync`.
 package struct FileDescriptor: ~Copyable {
     /// The number of bytes to read at once from a file of unknown size.
     package static let chunkSize = 1 << 16

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 /// Functions that read small files of `/proc`.
+///
+/// It limits how much is read, which Foundation cannot.
 package enum SmallFile {
     /// Returns the beginning of a file, or `nil` if it cannot be read.
     package static func text(_ path: String, limit: Int = 4096) -> String? {

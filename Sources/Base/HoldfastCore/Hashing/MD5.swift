@@ -3,6 +3,8 @@
 /// The MD5 hash (RFC 1321), which other cache libraries use for placement.
 ///
 /// Do not use it for security.
+///
+/// swift-crypto would add over a minute to every first build.
 package enum MD5 {
     private static let constants: [UInt32] = [
         0xD76A_A478, 0xE8C7_B756, 0x2420_70DB, 0xC1BD_CEEE, 0xF57C_0FAF, 0x4787_C62A, 0xA830_4613, 0xFD46_9501,

@@ -3,6 +3,8 @@
 /// The SHA-1 hash (FIPS 180-4), by which Redis identifies scripts.
 ///
 /// Do not use it for security.
+///
+/// swift-crypto would add over a minute to every first build.
 package enum SHA1 {
     /// Hashes a string.
     ///

@@ -8,6 +8,8 @@ import Synchronization
 ///
 /// A thread of its own waits for the end, so that no thread of Swift's pool is blocked. The input is a deleted file and
 /// not a pipe: the program may read it at any speed or not at all.
+///
+/// swift-subprocess would be a further package for each service that sends alerts.
 final class AlertProgram: Sendable {
     private let process: pid_t
     private let isReaped = Mutex(false)

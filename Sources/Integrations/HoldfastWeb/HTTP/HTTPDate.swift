@@ -4,6 +4,8 @@
 package import HoldfastSystem
 
 /// A parser for dates in HTTP headers (RFC 9110, section 5.6.7).
+///
+/// Foundation has no public parser for them.
 package enum HTTPDate {
     private static let months = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"]
     private static let weekdays = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"]

@@ -4,6 +4,8 @@ import HoldfastCore
 import HoldfastSystem
 
 /// How far the clocks of a time zone differ from UTC, from the system's time zone database (RFC 8536).
+///
+/// `FoundationEssentials` knows no named zones, and all of Foundation adds 44 MB to a static program.
 package struct TimeZoneRules: Sendable, Hashable {
     static let utc = TimeZoneRules(name: "UTC", changes: [], first: 0, later: nil)
 

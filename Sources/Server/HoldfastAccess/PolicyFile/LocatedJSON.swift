@@ -3,6 +3,8 @@
 import HoldfastSystem
 
 /// A JSON value that knows its line, for messages about a file that people write.
+///
+/// `Codable` would accept a repeated member, and so drop a rule of access without a word.
 struct LocatedJSON: Sendable {
     indirect enum Value: Sendable {
         case null

@@ -4,6 +4,8 @@
 ///
 /// All ways through the pattern are followed at the same time, one character after the other. No string can make that
 /// slower than its length times the size of the pattern, unlike a search that tries one way after the other.
+///
+/// PCRE2 would give other results than ECMA 262 for `\s`, and refuses a lookbehind of varying length.
 struct JSONPattern: Sendable {
     private let programs: [PatternProgram]
 

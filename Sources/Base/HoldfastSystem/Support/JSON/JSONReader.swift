@@ -3,6 +3,8 @@
 /// Reads a JSON document by RFC 8259 into a flat list of entries, in one pass and without recursion.
 ///
 /// Other modules use it through ``JSONDocument`` and ``JSONView``.
+///
+/// Schemas and Python need exact numbers and the original bytes, which Foundation's parser does not keep.
 struct JSONReader {
     /// The name of a member, in the form in which names are compared, and the entry of its object.
     private enum Name: Hashable {

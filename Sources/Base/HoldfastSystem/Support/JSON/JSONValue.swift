@@ -3,6 +3,8 @@
 /// JSON for output.
 ///
 /// Members keep their order, and characters that are not safe on a terminal are escaped.
+///
+/// `JSONEncoder` would pass such characters on.
 package indirect enum JSONValue: Sendable, Hashable {
     /// Null.
     case null

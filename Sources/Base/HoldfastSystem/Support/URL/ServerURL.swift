@@ -5,6 +5,8 @@
 /// The form is `scheme://[user[:password]@]host[:port][,host[:port]…][/path][?setting=value&…]`. A part is checked when
 /// it is asked for, so that a client can read one by its own rules. Errors never quote the URL, which can contain a
 /// password.
+///
+/// `URLComponents` refuses a list of hosts.
 package struct ServerURL<Failure: Error> {
     /// The parts as they were written.
     package let parts: URLParts
