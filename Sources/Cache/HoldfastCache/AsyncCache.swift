@@ -83,19 +83,22 @@ extension AsyncCache {
     ///
     /// - Parameters:
     ///   - key: The key.
+    ///   - tags: Tags of the entry, in addition to those of the options. An entry that lacks one counts as missing.
+    ///   - timeToLive: How long the entry is fresh; `nil` for the setting of the options.
     ///   - options: Options of the entry; `nil` for the cache's options.
     ///   - loader: Loads the value; throws ``NotFound`` when there is none.
     /// - Returns: The value.
     /// - Throws: As ``Cache/value(for:options:loader:)``.
-    @_documentation(visibility: internal)
     @inlinable
     @inline(__always)
     public func value(
         for key: Key,
+        tags: Set<String>? = nil,
+        timeToLive: Duration? = nil,
         options: CacheOptions? = nil,
         loader: @escaping @Sendable () async throws -> Value
     ) async throws -> Value {
-        try await self.memory.value(for: key, options: options, loader: loader)
+        try await self.memory.value(for: key, tags: tags, timeToLive: timeToLive, options: options, loader: loader)
     }
 
     /// Returns the values of several keys, and loads those together that are neither in memory nor in the tier.
@@ -110,9 +113,8 @@ extension AsyncCache {
     ///   - loader: Loads the missing values. Keys that are missing in the result have no value.
     /// - Returns: The values of the keys that have one.
     /// - Throws: As ``LoadingCache/values(for:options:)``.
-    @_documentation(visibility: internal)
     @inlinable
-    public func values(
+    package func values(
         for keys: some Sequence<Key>,
         options: CacheOptions? = nil,
         loader: @escaping Cache<Key, Value>.BatchLoader
@@ -128,9 +130,8 @@ extension AsyncCache {
     ///   - loader: Loads the missing values.
     /// - Returns: The values of the keys that have one.
     /// - Throws: As ``LoadingCache/values(for:options:)``.
-    @_documentation(visibility: internal)
     @inlinable
-    public func values(
+    package func values(
         for keys: some Sequence<Key>,
         options: CacheOptions? = nil,
         loader: @escaping @Sendable ([Key]) async throws -> [Key: Value]

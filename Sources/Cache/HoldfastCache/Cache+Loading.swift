@@ -95,23 +95,38 @@ extension Cache {
     ///
     /// - Parameters:
     ///   - key: The key.
+    ///   - tags: Tags of the entry, in addition to those of the options. An entry that lacks one counts as missing.
+    ///   - timeToLive: How long the entry is fresh; `nil` for the setting of the options.
     ///   - options: Options of the entry; `nil` for the cache's options.
     ///   - loader: Loads the value; throws ``NotFound`` when there is none.
     /// - Returns: The value.
     /// - Throws: As ``value(for:options:loader:)``.
-    @_documentation(visibility: internal)
     @inlinable
     @inline(__always)
     public func value(
         for key: Key,
+        tags: Set<String>? = nil,
+        timeToLive: Duration? = nil,
         options: CacheOptions? = nil,
         loader: @escaping @Sendable () async throws -> Value
     ) async throws -> Value {
         let hash = Self.hash(key)
-        if case .hit(let value) = self.fastRead(key, hash: hash, at: options?.consistency, tags: options?.tags) {
+        let required = tags.map { options?.tags.union($0) ?? $0 } ?? options?.tags
+        if case .hit(let value) = self.fastRead(key, hash: hash, at: options?.consistency, tags: required) {
             return value
         }
+        let options = self.merged(options, tags: tags, timeToLive: timeToLive)
         return try await self.valueOnSlowPath(for: key, hash: hash, options: options) { _ in try await loader() }
+    }
+
+    /// Returns the options of a call with its other arguments; `nil` if it has none.
+    @usableFromInline
+    func merged(_ given: CacheOptions?, tags: Set<String>?, timeToLive: Duration?) -> CacheOptions? {
+        guard tags != nil || timeToLive != nil else { return given }
+        return (given ?? self.options).with { options in
+            options.tags.formUnion(tags ?? [])
+            options.timeToLive = timeToLive ?? options.timeToLive
+        }
     }
 
     /// Returns the value of a key, with a loader that is told the key.
@@ -151,14 +166,13 @@ extension Cache {
     ///   - loader: Loads the missing values.
     /// - Returns: The values of the keys that have one.
     /// - Throws: The error of the loader, ``CacheError`` or `CancellationError`, when any of the keys cannot be read.
-    @_documentation(visibility: internal)
     @inlinable
-    public func values(
+    package func values(
         for keys: some Sequence<Key>,
         options: CacheOptions? = nil,
         loader: @escaping BatchLoader
     ) async throws -> [Key: Value] {
-        try await self.readValues(for: keys, options: options, tags: { _ in [] }, loader: KeyLoader(batch: loader))
+        try await self.readValues(for: keys, options: options, loader: KeyLoader(batch: loader))
     }
 
     /// Takes the fresh values from memory, and passes only the other keys on.
@@ -166,18 +180,15 @@ extension Cache {
     func readValues(
         for keys: some Sequence<Key>,
         options: CacheOptions?,
-        tags: (Key) -> Set<String>,
         loader: KeyLoader<Key, Value>
     ) async throws -> [Key: Value] {
         try options?.validate()
         var values = [Key: Value](minimumCapacity: keys.underestimatedCount)
         var others: Set<Key> = []
         let level = options?.consistency
-        let tagsOfCall = options?.tags
+        let tags = options?.tags
         for key in keys {
-            let own = tags(key)
-            let required = own.isEmpty ? tagsOfCall : own.union(tagsOfCall ?? [])
-            if case .hit(let value) = self.fastRead(key, hash: Self.hash(key), at: level, tags: required) {
+            if case .hit(let value) = self.fastRead(key, hash: Self.hash(key), at: level, tags: tags) {
                 values.updateValue(value, forKey: key)
             } else {
                 others.insert(key)
@@ -187,7 +198,7 @@ extension Cache {
             if !loader.takesOneKey { self.batchSurplus.count(hits: values.count) }
             return values
         }
-        try await self.addValues(for: others, to: &values, options: options ?? self.options, tags: tags, loader: loader)
+        try await self.addValues(for: others, to: &values, options: options ?? self.options, loader: loader)
         return values
     }
 
@@ -196,11 +207,10 @@ extension Cache {
         for keys: Set<Key>,
         to values: inout [Key: Value],
         options: CacheOptions,
-        tags: (Key) -> Set<String>,
         loader: KeyLoader<Key, Value>
     ) async throws {
         let contents = try await self.readBatch(of: keys, beside: values.count, options: options, loader: loader) {
-            try await $0.contents(of: $1) { tags($0.unboxed()).union(self.tags(of: $0)) }
+            try await $0.contents(of: $1, tags: self.tags(of:))
         }
         for (key, content) in contents where content.hasValue {
             values.updateValue(try content.get(as: Value.self), forKey: key.unboxed())
@@ -259,9 +269,8 @@ extension Cache {
     ///   - loader: Loads the missing values.
     /// - Returns: The values of the keys that have one.
     /// - Throws: As ``LoadingCache/values(for:options:)``.
-    @_documentation(visibility: internal)
     @inlinable
-    public func values(
+    package func values(
         for keys: some Sequence<Key>,
         options: CacheOptions? = nil,
         loader: @escaping @Sendable ([Key]) async throws -> [Key: Value]

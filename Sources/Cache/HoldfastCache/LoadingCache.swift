@@ -50,7 +50,7 @@ public final class LoadingCache<Key: Hashable & Sendable, Value: Sendable>: Asyn
     /// - Throws: As ``value(for:options:)``, when any of the keys cannot be read.
     @inlinable
     public func values(for keys: some Sequence<Key>, options: CacheOptions? = nil) async throws -> [Key: Value] {
-        try await self.storage.memory.readValues(for: keys, options: options, tags: { _ in [] }, loader: self.loader)
+        try await self.storage.memory.readValues(for: keys, options: options, loader: self.loader)
     }
 
     /// Loads a key now, whether its entry is fresh or not, and replaces the entry.

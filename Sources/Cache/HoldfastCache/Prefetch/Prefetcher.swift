@@ -46,8 +46,7 @@ public final class Prefetcher<Key: Hashable & Sendable, Value: Sendable>: Sendab
     ///   - cache: The cache.
     ///   - options: The settings.
     ///   - loader: Loads the values of keys. Keys that are missing in the result have no value.
-    @_documentation(visibility: internal)
-    public convenience init(
+    package convenience init(
         _ cache: Cache<Key, Value>,
         options: Options = Options(),
         loader: @escaping Cache<Key, Value>.BatchLoader
@@ -119,8 +118,7 @@ extension Prefetcher where Key: CacheKey {
     ///   - cache: The cache.
     ///   - options: The settings.
     ///   - loader: Loads the values of keys. Keys that are missing in the result have no value.
-    @_documentation(visibility: internal)
-    public convenience init(
+    package convenience init(
         _ cache: SharedCache<Key, Value>,
         options: Options = Options(),
         loader: @escaping Cache<Key, Value>.BatchLoader

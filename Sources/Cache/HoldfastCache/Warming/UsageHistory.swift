@@ -17,8 +17,7 @@ extension AsyncCache where Key: CacheKey {
     }
 
     /// Loads keys shortly before the time of day at which they are usually read, with a loader that reads do not use.
-    @_documentation(visibility: internal)
-    public func warmByTimeOfDay(
+    package func warmByTimeOfDay(
         limit: Int = 1000,
         keysPerSecond: Int? = nil,
         onProgress: (WarmingProgress) -> Void = { _ in },

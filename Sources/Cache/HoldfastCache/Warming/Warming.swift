@@ -39,9 +39,8 @@ extension Cache where Key: CacheKey {
     ///
     /// The tags that the usual loader of a key would set are unknown, so the invalidation of any tag makes the loaded
     /// entries invalid. Parameters, result and errors are those of ``LoadingCache/warm(_:keysPerSecond:onProgress:)``.
-    @_documentation(visibility: internal)
     @discardableResult
-    public func warm(
+    package func warm(
         _ source: WarmingSource<Key>,
         keysPerSecond: Int? = nil,
         onProgress: (WarmingProgress) -> Void = { _ in },
@@ -55,9 +54,8 @@ extension Cache where Key: CacheKey {
     /// Loads entries before they are asked for, with the loader and the options that reads pass.
     ///
     /// Parameters, result and errors are those of ``LoadingCache/warm(_:keysPerSecond:onProgress:)``.
-    @_documentation(visibility: internal)
     @discardableResult
-    public func warm(
+    package func warm(
         _ source: WarmingSource<Key>,
         options: CacheOptions? = nil,
         keysPerSecond: Int? = nil,
@@ -72,9 +70,8 @@ extension Cache where Key: CacheKey {
 
 extension AsyncCache where Key: CacheKey {
     /// Loads entries before they are asked for, with a loader of batches that reads do not use; as for a ``Cache``.
-    @_documentation(visibility: internal)
     @discardableResult
-    public func warm(
+    package func warm(
         _ source: WarmingSource<Key>,
         keysPerSecond: Int? = nil,
         onProgress: (WarmingProgress) -> Void = { _ in },
@@ -84,9 +81,8 @@ extension AsyncCache where Key: CacheKey {
     }
 
     /// Loads entries before they are asked for, with the loader and the options that reads pass; as for a ``Cache``.
-    @_documentation(visibility: internal)
     @discardableResult
-    public func warm(
+    package func warm(
         _ source: WarmingSource<Key>,
         options: CacheOptions? = nil,
         keysPerSecond: Int? = nil,

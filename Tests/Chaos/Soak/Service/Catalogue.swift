@@ -66,11 +66,11 @@ struct Catalogue {
 
     private func rows(_ ids: [Int], of table: Shop.Table) async throws -> [Shop.Row] {
         guard let cache = self.caches[table] else { throw HTTPError(.notFound) }
-        let found = try await cache.values(for: ids) { id in
-            TableTags().row(id, of: table.rawValue)
-        } loader: { missing in
-            try await self.load(missing, of: table)
+        let rows = cache.withBatchLoader { missing, context in
+            for id in missing { try context.set(tags: TableTags().row(id, of: table.rawValue), for: id) }
+            return try await self.load(missing, of: table)
         }
+        let found = try await rows.values(for: ids)
         return ids.compactMap { found[$0] }
     }
 

@@ -300,9 +300,10 @@ struct ServiceJobTests {
         try await withHoldfast(url: "memory:") { holdfast in
             let shared = try holdfast.caches.sharedCache("shared", of: Int.self, keyedBy: UUID.self)
             let local = try holdfast.caches.cache("local", of: Int.self, keyedBy: Int.self)
-            try await shared.set(1, for: id, tags: ["shop/7"])
-            try local.set(2, for: 2, tags: ["shop/7"], timeToLive: .seconds(600))
-            try local.set(3, for: 3, timeToLive: .seconds(600))
+            try await shared.set(1, for: id, options: shared.options.with { $0.tags = ["shop/7"] })
+            let lasting = local.options.with { $0.timeToLive = .seconds(600) }
+            try local.set(2, for: 2, options: lasting.with { $0.tags = ["shop/7"] })
+            try local.set(3, for: 3, options: lasting)
             try await holdfast.caches.invalidate(tag: "shop/7")
             #expect(try await shared.get(id) == nil)
             #expect([local.cached(2), local.cached(3)] == [nil, 3])

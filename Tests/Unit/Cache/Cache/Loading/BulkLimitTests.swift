@@ -84,12 +84,12 @@ struct BulkLimitTests {
     }
 
     @Test func `the tag of one key of a batch invalidates no other`() throws {
-        try simulateNodes(2) { shared, nodes in
+        try simulateNodes(2) { configuration in
+            configuration.tags = { ["row/\($0)"] }
+        } _: { shared, nodes in
             let batches = Kept<[String]>()
             for node in [nodes[0], nodes[1], nodes[0]] {
-                _ = try await node.cache.values(for: ["a", "b", "c"]) { key in
-                    ["row/\(key)"]
-                } loader: { keys in
+                _ = try await node.cache.values(for: ["a", "b", "c"]) { keys in
                     batches.add(keys.sorted())
                     return ["a": "1", "b": "2"]
                 }

@@ -18,7 +18,12 @@ struct RequiredTagsTests {
         return switch read {
         case .tags: try await cache.value(for: "a", tags: ["row"]) { value }
         case .options, .confirmed: try await cache.value(for: "a", options: options) { value }
-        case .batch: try await cache.values(for: ["a"], tags: { _ in ["row"] }, loader: { _ in ["a": value] })["a"]
+        case .batch:
+            try await cache.values(
+                for: ["a"],
+                options: cache.options.with { $0.tags.insert("row") },
+                loader: { _ in ["a": value] }
+            )["a"]
         }
     }
 

@@ -27,7 +27,11 @@ struct PartTests {
                 switch read {
                 case .value, .earlierLoad: try await products.value(for: "a", tags: ["a"]) { "new" }
                 case .values:
-                    try await products.values(for: ["a"], tags: { [$0] }, loader: { _ in ["a": "new"] })["a"] ?? ""
+                    try await products.values(
+                        for: ["a"],
+                        options: products.options.with { $0.tags = ["a"] },
+                        loader: { _ in ["a": "new"] }
+                    )["a"] ?? ""
                 case .get: try await products.get("a") ?? "new"
                 }
             }
