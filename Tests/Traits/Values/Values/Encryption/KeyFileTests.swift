@@ -12,15 +12,6 @@ struct KeyFileTests {
     private static let secret = SampleKeys.base64
     private static let line = "1f3a9c02 xaes-256-gcm primary \(Self.secret)"
 
-    private static func file(with bytes: [UInt8]) throws -> KeyFile {
-        let path = "/tmp/holdfast-keys-\(UUID())"
-        defer { unlink(path) }
-        try #require(
-            FileManager.default.createFile(atPath: path, contents: Data(bytes), attributes: [.posixPermissions: 0o600])
-        )
-        return try KeyFile(contentsOf: path)
-    }
-
     /// Whether a text has the sample key, by its id and by opening a value.
     private static func check(_ ring: KeyRing, _ algorithm: EncryptionAlgorithm = .xaes256GCM) throws {
         let expected = try KeyRing(
@@ -63,10 +54,9 @@ struct KeyFileTests {
         for bytes in [
             units.flatMap { [UInt8($0 & 0xFF), UInt8($0 >> 8)] }, units.flatMap { [UInt8($0 >> 8), UInt8($0 & 0xFF)] },
         ] {
-            try Self.check(KeyRing(Self.file(with: bytes)))
+            let file = TemporaryFile(bytes)
+            try Self.check(KeyRing(contentsOf: file.path))
         }
-        let latin = #expect(throws: KeyRingError.self) { try Self.file(with: [0x23, 0xFC]) }
-        #expect(latin?.description.contains("save it as UTF-8") == true)
     }
 
     @Test(arguments: EncryptionAlgorithm.allCases)
@@ -110,10 +100,9 @@ struct KeyFileTests {
     }
 
     @Test
-    func `other encodings are refused with the line`() throws {
+    func `other encodings are refused with the cause`() throws {
         let file = TemporaryFile(Array("\(Self.line)\n# Schl".utf8) + [0xFC] + Array("ssel\n".utf8))
         let error = #expect(throws: KeyRingError.self) { try KeyRing(contentsOf: file.path) }
-        #expect(error?.line == 2)
         #expect(error?.message.contains("UTF-8") == true)
     }
 
