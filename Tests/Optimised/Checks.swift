@@ -92,9 +92,9 @@ struct Checks {
         try self.expect(loads.items.count, is: 1, "the number of loads of one key")
         try self.expect(self.own.cached("hot"), is: Product(name: "hot"), "a value in memory")
 
-        let batch = try await self.own.values(for: ["hot", "cold"]) { (keys: [String]) in
+        let batch = try await self.own.withBatchLoader { (keys: [String]) in
             Dictionary(uniqueKeysWithValues: keys.map { ($0, Product(name: "batch")) })
-        }
+        }.values(for: ["hot", "cold"])
         try self.expect(batch.mapValues(\.name), is: ["hot": "hot", "cold": "batch"], "a batch")
         do {
             _ = try await self.own.value(for: "down") { () -> Product in throw SourceIsDown() }

@@ -43,7 +43,8 @@ enum Operations: String {
             // Counted for each key.
             let keys = Array(0..<100)
             for id in keys { try cache.set(Product(id: id), for: id) }
-            for _ in 0..<count / keys.count { _ = try await cache.values(for: keys) { _ in [:] } }
+            let loading = cache.withBatchLoader { _ in [:] }
+            for _ in 0..<count / keys.count { _ = try await loading.values(for: keys) }
         case .write: for id in ids { try cache.set(Product(id: id), for: id) }
         case .miss: for id in ids { _ = try await cache.value(for: id) { Product(id: id) } }
         case .idle:

@@ -101,44 +101,6 @@ extension AsyncCache {
         try await self.memory.value(for: key, tags: tags, timeToLive: timeToLive, options: options, loader: loader)
     }
 
-    /// Returns the values of several keys, and loads those together that are neither in memory nor in the tier.
-    ///
-    /// The loader is called once, with the keys that no other process is loading. All keys share the round trips to the
-    /// tier; their locks are requested at the same time. Keys that another process leaves unloaded are loaded together
-    /// in a further call.
-    ///
-    /// - Parameters:
-    ///   - keys: The keys, in any order and any number.
-    ///   - options: Options of the entries; `nil` for the cache's options.
-    ///   - loader: Loads the missing values. Keys that are missing in the result have no value.
-    /// - Returns: The values of the keys that have one.
-    /// - Throws: As ``LoadingCache/values(for:options:)``.
-    @inlinable
-    package func values(
-        for keys: some Sequence<Key>,
-        options: CacheOptions? = nil,
-        loader: @escaping Cache<Key, Value>.BatchLoader
-    ) async throws -> [Key: Value] {
-        try await self.memory.values(for: keys, options: options, loader: loader)
-    }
-
-    /// Returns the values of several keys, and loads the missing ones together.
-    ///
-    /// - Parameters:
-    ///   - keys: The keys.
-    ///   - options: Options of the entries; `nil` for the cache's options.
-    ///   - loader: Loads the missing values.
-    /// - Returns: The values of the keys that have one.
-    /// - Throws: As ``LoadingCache/values(for:options:)``.
-    @inlinable
-    package func values(
-        for keys: some Sequence<Key>,
-        options: CacheOptions? = nil,
-        loader: @escaping @Sendable ([Key]) async throws -> [Key: Value]
-    ) async throws -> [Key: Value] {
-        try await self.memory.values(for: keys, options: options) { keys, _ in try await loader(keys) }
-    }
-
     /// Returns the value of a key if the memory of this process has a fresh one.
     ///
     /// - Parameter key: The key.

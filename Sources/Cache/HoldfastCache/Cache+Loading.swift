@@ -154,27 +154,6 @@ extension Cache {
 
     // MARK: - Several keys
 
-    /// Returns the values of several keys, and loads the missing ones together.
-    ///
-    /// The loader is called once, with the keys that are neither in memory nor being loaded. Each key still has a load
-    /// of its own: another caller that asks for one of the keys waits for that load, and this call waits for keys that
-    /// others load. ``value(for:options:loader:)`` describes the rules for each key.
-    ///
-    /// - Parameters:
-    ///   - keys: The keys, in any order and any number.
-    ///   - options: Options of the entries; `nil` for the cache's options.
-    ///   - loader: Loads the missing values.
-    /// - Returns: The values of the keys that have one.
-    /// - Throws: The error of the loader, ``CacheError`` or `CancellationError`, when any of the keys cannot be read.
-    @inlinable
-    package func values(
-        for keys: some Sequence<Key>,
-        options: CacheOptions? = nil,
-        loader: @escaping BatchLoader
-    ) async throws -> [Key: Value] {
-        try await self.readValues(for: keys, options: options, loader: KeyLoader(batch: loader))
-    }
-
     /// Takes the fresh values from memory, and passes only the other keys on.
     @inlinable
     func readValues(
@@ -259,22 +238,5 @@ extension Cache {
         }
         read.takesOneKey = loader.takesOneKey
         return try await run(&read, keys.map { self.box($0) })
-    }
-
-    /// Returns the values of several keys, and loads the missing ones together.
-    ///
-    /// - Parameters:
-    ///   - keys: The keys.
-    ///   - options: Options of the entries; `nil` for the cache's options.
-    ///   - loader: Loads the missing values.
-    /// - Returns: The values of the keys that have one.
-    /// - Throws: As ``LoadingCache/values(for:options:)``.
-    @inlinable
-    package func values(
-        for keys: some Sequence<Key>,
-        options: CacheOptions? = nil,
-        loader: @escaping @Sendable ([Key]) async throws -> [Key: Value]
-    ) async throws -> [Key: Value] {
-        try await self.values(for: keys, options: options) { keys, _ in try await loader(keys) }
     }
 }

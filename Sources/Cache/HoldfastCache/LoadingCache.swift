@@ -17,8 +17,8 @@ public final class LoadingCache<Key: Hashable & Sendable, Value: Sendable>: Asyn
     @usableFromInline
     let loader: KeyLoader<Key, Value>
 
-    init(_ memory: Cache<Key, Value>, loader: KeyLoader<Key, Value>.Function) {
-        self.loader = KeyLoader(loader, isUsual: true)
+    init(_ memory: Cache<Key, Value>, loader: KeyLoader<Key, Value>) {
+        self.loader = loader
         self.storage = CacheStorage(memory: memory, loader: self.loader)
     }
 

@@ -53,15 +53,15 @@ extension CacheWorkload: CacheWriter {
     /// What a cancelled loader returns: a version that the source never has, and that the history calls refused.
     static let partialValue = 1
 
-    func load(_ keys: [String], context: LoadContext<Int>?) async throws -> [String: Int] {
+    func load(_ keys: [String], context: LoadContext<Int>) async throws -> [String: Int] {
         // A loader may return its stale value, so that has to be as valid as any other read.
-        if let stale = context?.stale {
+        if let stale = context.stale {
             self.recordRead(of: keys[0], value: stale.value, since: self.host.now(), at: .memory)
         }
         var found: [String: Int] = [:]
         for key in keys { found[key] = try self.storage.row(key).flatMap { $0.isRemoved ? nil : Int($0.version) } }
         // A loader knows its tags only at the end.
-        defer { context?.tags.formUnion(keys.map(Self.tag) + found.values.map { Self.shop(of: UInt64($0)) }) }
+        defer { context.tags.formUnion(keys.map(Self.tag) + found.values.map { Self.shop(of: UInt64($0)) }) }
         try? await self.host.clock.sleep(for: .milliseconds(self.random(20) == 0 ? self.random(3500) : self.random(20)))
         if Task.isCancelled { return Dictionary(uniqueKeysWithValues: keys.map { ($0, Self.partialValue) }) }
         if self.random(8) == 0 { throw SourceFailure() }

@@ -180,10 +180,14 @@ package final class CacheWorkload: Sendable {
 
     // MARK: - Reads
 
+    private func loading(_ rows: Numbers) -> LoadingCache<String, Int> {
+        rows.withBatchLoader { try await self.load($0, context: $1) }
+    }
+
     private func keepReading(_ rows: Numbers, counters: Numbers) async throws {
         var options = Prefetcher<String, Int>.Options()
         options.following = { key in Self.hotKeys.drop { $0 != key }.dropFirst().first }
-        let prefetcher = Prefetcher(rows, options: options) { try await self.load($0, context: $1) }
+        let prefetcher = Prefetcher(self.loading(rows), options: options)
         while true {
             try await self.sleep(.microseconds(10)...self.plan.pause)
             let (start, level) = (self.host.now(), self.choose(self.plan.levels))
@@ -218,11 +222,11 @@ package final class CacheWorkload: Sendable {
             case 4, 5:
                 return [key: try await prefetcher.value(for: key, options: options.with { $0.tags = [Self.tag(key)] })]
             case 6:
-                try await rows.warm(.keys(Self.hotKeys)) { try await self.load($0, context: nil) }
+                try await self.loading(rows).warm(.keys(Self.hotKeys))
                 return [:]
             case 7:
                 let keys = Self.hotKeys.filter { _ in self.random(2) == 0 }
-                let found = try await rows.values(for: keys, options: options) { try await self.load($0, context: $1) }
+                let found = try await self.loading(rows).values(for: keys, options: options)
                 return Dictionary(uniqueKeysWithValues: keys.map { ($0, found[$0]) })
             default: return [key: try await self.value(for: key, from: rows, options: options)]
             }

@@ -548,7 +548,8 @@ final class LoadOperation: Sendable {
         {
             self.cache.noteLoaderWithTags()
         }
-        if loader.loads.allSatisfy(\.isPrefetch) { settings.restrictToGuess() }
+        // Nobody has asked for these keys yet, and they may have values by then.
+        if loader.loads.allSatisfy(\.isPrefetch) { settings.options.negativeTimeToLive = .zero }
         // The tier may know nothing of an invalidation that this cache has from another one.
         let isOutdated =
             !settings.inherited.isEmpty && !self.cache.generations.admits(generation, tags: settings.options.tags)

@@ -40,32 +40,14 @@ public final class Prefetcher<Key: Hashable & Sendable, Value: Sendable>: Sendab
     private let predictor: Mutex<AccessPredictor<Key>>
     private let loads = Atomic(0)
 
-    /// Creates a prefetcher of a local cache, with a loader whose entries the invalidation of any tag makes invalid.
-    ///
-    /// - Parameters:
-    ///   - cache: The cache.
-    ///   - options: The settings.
-    ///   - loader: Loads the values of keys. Keys that are missing in the result have no value.
-    package convenience init(
-        _ cache: Cache<Key, Value>,
-        options: Options = Options(),
-        loader: @escaping Cache<Key, Value>.BatchLoader
-    ) {
-        self.init(cache, options: options, using: KeyLoader(batch: loader))
-    }
-
     /// Creates a prefetcher of a cache that has a loader.
     ///
     /// - Parameters:
     ///   - cache: The cache.
     ///   - options: The settings.
-    public convenience init(_ cache: LoadingCache<Key, Value>, options: Options = Options()) {
-        self.init(cache.memory, options: options, using: cache.loader)
-    }
-
-    private init(_ cache: Cache<Key, Value>, options: Options, using loader: KeyLoader<Key, Value>) {
-        self.cache = cache
-        self.loader = loader
+    public init(_ cache: LoadingCache<Key, Value>, options: Options = Options()) {
+        self.cache = cache.memory
+        self.loader = cache.loader
         self.limit = max(1, options.concurrentLoads)
         self.predictor = Mutex(
             AccessPredictor(capacity: max(1, options.learnedKeys), following: options.following)
@@ -108,21 +90,5 @@ public final class Prefetcher<Key: Hashable & Sendable, Value: Sendable>: Sendab
                 for case (let key, .success(true)) in results ?? [:] { predictor.loadedAhead(key) }
             }
         }
-    }
-}
-
-extension Prefetcher where Key: CacheKey {
-    /// Creates a prefetcher of a shared cache, with a loader whose entries the invalidation of any tag makes invalid.
-    ///
-    /// - Parameters:
-    ///   - cache: The cache.
-    ///   - options: The settings.
-    ///   - loader: Loads the values of keys. Keys that are missing in the result have no value.
-    package convenience init(
-        _ cache: SharedCache<Key, Value>,
-        options: Options = Options(),
-        loader: @escaping Cache<Key, Value>.BatchLoader
-    ) {
-        self.init(cache.memory, options: options, loader: loader)
     }
 }

@@ -16,18 +16,6 @@ extension AsyncCache where Key: CacheKey {
         try await self.usageHistory().recordUsage()
     }
 
-    /// Loads keys shortly before the time of day at which they are usually read, with a loader that reads do not use.
-    package func warmByTimeOfDay(
-        limit: Int = 1000,
-        keysPerSecond: Int? = nil,
-        onProgress: (WarmingProgress) -> Void = { _ in },
-        loader: @escaping @Sendable ([Key]) async throws -> [Key: Value]
-    ) async throws {
-        let loader = KeyLoader<Key, Value> { keys, _ in try await loader(keys) }
-        try await self.usageHistory()
-            .warmByTimeOfDay(limit: limit, keysPerSecond: keysPerSecond, onProgress: onProgress, loader: loader)
-    }
-
     fileprivate func usageHistory() throws(CacheError) -> SharedEntries<Key, Value> {
         try SharedEntries(of: self.memory, for: "that could keep the usage of its keys")
     }

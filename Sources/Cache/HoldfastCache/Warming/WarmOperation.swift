@@ -9,22 +9,19 @@ struct WarmOperation<Key: CacheKey, Value: Sendable> {
 
     private let cache: Cache<Key, Value>
     private let loader: KeyLoader<Key, Value>
-    private let options: CacheOptions
     private let keysPerSecond: Int?
     private var progress = WarmingProgress()
     /// The keys whose loads have timed out since a load last succeeded.
     private var timeoutsInARow = 0
 
-    init(for cache: Cache<Key, Value>, options: CacheOptions? = nil, keysPerSecond: Int?, loader: KeyLoader<Key, Value>)
+    init(for cache: Cache<Key, Value>, keysPerSecond: Int?, loader: KeyLoader<Key, Value>)
         throws(CacheError)
     {
         guard keysPerSecond ?? 1 > 0 else {
             throw CacheError(.invalidArgument, "keysPerSecond is \(keysPerSecond ?? 0); it must be 1 or more")
         }
-        try options?.validate()
         self.cache = cache
         self.loader = loader
-        self.options = options ?? cache.options
         self.keysPerSecond = keysPerSecond
     }
 
@@ -151,7 +148,7 @@ struct WarmOperation<Key: CacheKey, Value: Sendable> {
         while !left.isEmpty {
             let found = try await self.cache.loadAhead(
                 left,
-                options: self.options,
+                options: self.cache.options,
                 isWarming: true,
                 loader: self.loader
             )

@@ -17,8 +17,6 @@ struct LoaderSettings: Sendable {
     /// Whether the loader has confirmed the present value.
     var isRenewal = false
     var isOver = false
-    /// Whether a prefetch has used the loader that all reads use.
-    var isUsualLoader = false
     /// Which settings the loader has made, so that ``keep(_:)`` does not replace them.
     var setsLifetime = false
     var saysTags = false
@@ -75,17 +73,6 @@ struct LoaderSettings: Sendable {
             isNegative
             ? self.options.negativeTimeToLive ?? self.options.timeToLive : self.options.timeToLive
         return ttl.map { $0 > .zero } ?? true
-    }
-
-    /// Makes a prefetched entry harmless for a caller that asks for it later.
-    ///
-    /// That the key has no value now is not cached. Unless the loader of that caller was used, its tags are unknown, so
-    /// every tag invalidates the entry.
-    mutating func restrictToGuess() {
-        self.options.negativeTimeToLive = .zero
-        guard !self.isUsualLoader else { return }
-        if self.options.tags.count >= CacheLimits.maximumTags { self.options.tags = [] }
-        self.options.tags.insert(CacheLimits.anyTag)
     }
 
     /// Copies the settings that the loader has not made from the present entry.

@@ -130,10 +130,7 @@ private struct Scene: Sendable {
         switch entrance {
         case .value where isAtCall: _ = try await self.cache.value(for: Self.key) { try await self.row(Self.key) }
         case .value: _ = try await loading.value(for: Self.key)
-        case .values:
-            let values =
-                try await isAtCall ? self.cache.values(for: keys, loader: self.rows) : loading.values(for: keys)
-            if values[Self.key] == nil { return .absent }
+        case .values: if try await loading.values(for: keys)[Self.key] == nil { return .absent }
         case .refresh where isAtCall:
             let options = self.cache.options.with { $0.consistency = .source }
             _ = try await self.cache.value(for: Self.key, options: options) { try await self.row(Self.key) }
@@ -141,17 +138,13 @@ private struct Scene: Sendable {
         case .prefetch:
             var options = Prefetcher<Int, Int>.Options()
             options.following = { $0 == Self.neighbour ? Self.key : Self.neighbour }
-            let prefetcher =
-                isAtCall
-                ? Prefetcher(self.cache.memory, options: options) { keys, _ in try await self.rows(keys) }
-                : Prefetcher(loading, options: options)
+            let prefetcher = Prefetcher(loading, options: options)
             // A sequence is recognised at its second key.
             try await self.cache.set(0, for: 2)
             for key in [2, Self.neighbour] { _ = try await prefetcher.value(for: key) }
             return nil
         case .warm:
-            let progress =
-                try await isAtCall ? self.cache.warm(.keys(keys), loader: self.rows) : loading.warm(.keys(keys))
+            let progress = try await loading.warm(.keys(keys))
             if progress.failures > 0 { return .failure }
             if progress.values < keys.count { return .absent }
         }

@@ -33,7 +33,7 @@ struct WholeResultTests {
                 case .single, .refresh: _ = try await cache.value(for: "k") { await stream() }
                 case .absent: _ = try await cache.values(for: ["k", "other"]) { _ in ["other": await stream()] }
                 case .batch: _ = try await cache.values(for: ["k", "other"]) { _ in ["k": await stream()] }
-                case .warming: try await cache.warm(.keys(["k"])) { _ in ["k": await stream()] }
+                case .warming: try await cache.withBatchLoader { _ in ["k": await stream()] }.warm(.keys(["k"]))
                 }
             }
             try await shared.clock.sleep(for: .seconds(1))

@@ -15,17 +15,18 @@ struct LoadAheadTests {
         func load(in cache: SharedCache<String, String>, by loader: @escaping @Sendable () async throws -> String?)
             async throws
         {
-            let batch: @Sendable ([String]) async throws -> [String: String] = { keys in
+            let loading = cache.withBatchLoader { keys, context in
+                context.tags = Set(keys.map { "row/\($0)" })
                 var found = Dictionary(uniqueKeysWithValues: keys.map { ($0, "asked for") })
                 if keys.contains("3") { found["3"] = try await loader() }
                 return found
             }
             switch self {
-            case .warming: try await cache.warm(.keys(["3"]), loader: batch)
+            case .warming: try await loading.warm(.keys(["3"]))
             case .prefetch:
                 var options = Prefetcher<String, String>.Options()
                 options.following = { key in Int(key).map { "\($0 + 1)" } }
-                let prefetcher = Prefetcher(cache, options: options) { keys, _ in try await batch(keys) }
+                let prefetcher = Prefetcher(loading, options: options)
                 for key in 0...2 { _ = try await prefetcher.value(for: "\(key)") }
             }
         }
@@ -61,8 +62,8 @@ struct LoadAheadTests {
         }
     }
 
-    @Test("the tag that the usual loader would set invalidates them", arguments: Way.allCases, [0, 1])
-    func unknownTags(_ way: Way, reader: Int) throws {
+    @Test("the tag that the loader has set invalidates them", arguments: Way.allCases, [0, 1])
+    func tags(_ way: Way, reader: Int) throws {
         try simulateNodes(2) { shared, nodes in
             try await way.load(in: nodes[0].cache) { "old" }
             try await shared.clock.settle()

@@ -56,10 +56,11 @@ struct PrefetcherTests {
     func parts() async throws {
         try await withCache(of: Int.self) { cache in
             let loaded = Kept<[String]>()
-            let prefetcher = Prefetcher(cache) { keys, _ in
+            let loading = cache.withBatchLoader { keys in
                 loaded.add(keys.sorted())
                 return Dictionary(uniqueKeysWithValues: keys.map { ($0, 1) })
             }
+            let prefetcher = Prefetcher(loading)
             for _ in 0..<2 {
                 for key in ["page", "title", "price"] { _ = try await prefetcher.value(for: key) }
                 cache.invalidateAll()
@@ -79,11 +80,12 @@ struct PrefetcherTests {
             var options = Prefetcher<String, Int>.Options()
             options.following = { $0 + "x" }
             let calls = Counter()
-            let prefetcher = Prefetcher(cache, options: options) { keys, _ in
+            let loading = cache.withBatchLoader { keys in
                 calls.next()
                 if keys.contains("axx") { throw Failure() }
                 return keys == ["none"] ? [:] : Dictionary(uniqueKeysWithValues: keys.map { ($0, 1) })
             }
+            let prefetcher = Prefetcher(loading, options: options)
             await #expect(throws: NotFound.self) { try await prefetcher.value(for: "none") }
             for key in ["a", "ax"] { #expect(try await prefetcher.value(for: key) == 1) }
             #expect(await eventually { calls.value == 4 })

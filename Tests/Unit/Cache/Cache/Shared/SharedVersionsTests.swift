@@ -2,6 +2,7 @@
 
 import HoldfastCache
 import HoldfastCore
+import HoldfastTestSupport
 import HoldfastTesting
 import Testing
 

@@ -53,10 +53,11 @@ struct TimeOfDayGainTests {
                 group.addTask { try await service.run() }
                 group.addTask { try await cache.recordUsage() }
                 group.addTask { @Sendable in
-                    try await cache.warmByTimeOfDay { keys in
+                    let loading = cache.withBatchLoader { keys in
                         if counts() { day.withLock { $0.loads += keys.count } }
                         return Dictionary(uniqueKeysWithValues: zip(keys, keys))
                     }
+                    try await loading.warmByTimeOfDay()
                 }
                 for read in Self.reads(spread: spread) {
                     try await clock.sleep(until: clock.start.advanced(by: read.time))

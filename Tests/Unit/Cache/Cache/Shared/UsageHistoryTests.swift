@@ -54,7 +54,7 @@ struct UsageHistoryTests {
             await clock.sleeper(until: time + .seconds(300))
             await #expect(throws: CacheError.self) { try await cache.recordUsage() }
             for key in keys { _ = cache.cached(key) }
-            try await cache.warm(.keys(ahead)) { _ in [:] }
+            try await cache.withBatchLoader { _ in [:] }.warm(.keys(ahead))
             clock.set(time + .seconds(300))
             await clock.sleeper(until: time + .seconds(600))
         }
@@ -66,9 +66,9 @@ struct UsageHistoryTests {
         try await self.record(["b", "b"], at: Self.day)
         try await self.record(["c", "c", "d"], at: Self.day + .seconds(900))
         try await self.process(at: Self.day + .seconds(3600)) { cache, _ in
-            let progress = try await cache.warm(.mostUsed(2)) { keys in
+            let progress = try await cache.withBatchLoader { keys in
                 Dictionary(uniqueKeysWithValues: zip(keys, keys))
-            }
+            }.warm(.mostUsed(2))
             #expect(progress.keys == 2 && cache.cached("b") == "b" && cache.cached("c") == "c")
         }
     }
@@ -84,10 +84,10 @@ struct UsageHistoryTests {
         try await self.process(at: today - .seconds(600)) { cache, clock in
             let loaded = Mutex<Set<String>>([])
             let warming = Task {
-                try await cache.warmByTimeOfDay(limit: 2) { keys in
+                try await cache.withBatchLoader { keys in
                     loaded.withLock { $0.formUnion(keys) }
                     return [:]
-                }
+                }.warmByTimeOfDay(limit: 2)
             }
             defer { warming.cancel() }
             await clock.sleeper(until: today - .seconds(60))

@@ -14,10 +14,10 @@ struct WarmingPatternTests {
         let keys = Mutex<[Key]>([])
         try await withCacheService(CacheService()) { service in
             let cache = try service.cache("test", of: Int.self, keyedBy: Key.self)
-            try await cache.warm(source) { batch in
+            try await cache.withBatchLoader { batch in
                 keys.withLock { $0 += batch }
                 return [:]
-            }
+            }.warm(source)
         }
         return keys.withLock { $0.sorted() }
     }
@@ -68,7 +68,7 @@ struct WarmingPatternTests {
             }
         }
         let cache = try CacheService().cache("test", of: Int.self, keyedBy: CancellingKey.self)
-        let task = Task { try await cache.warm(.pattern("{1..1000}")) { _ in [:] } }
+        let task = Task { try await cache.withBatchLoader { _ in [:] }.warm(.pattern("{1..1000}")) }
         await #expect(throws: CancellationError.self) { try await task.value }
     }
 
@@ -79,7 +79,7 @@ struct WarmingPatternTests {
             bus.isInterrupted = true
             try await withCacheService(CacheService(bus: bus, clock: clock)) { service in
                 let cache = try service.broadcastCache("test", of: Int.self, keyedBy: Int.self)
-                let warming = Task.simulated { try await cache.warm(.range(1...10)) { key, _ in key } }
+                let warming = Task.simulated { try await cache.withLoader { key, _ in key }.warm(.range(1...10)) }
                 try await clock.sleep(for: .milliseconds(50))
                 bus.isInterrupted = !connects
                 #expect(try await warming.value.values == 10)
@@ -91,12 +91,12 @@ struct WarmingPatternTests {
 
     @Test func `the usual loader gives each entry its own tags, in all processes`() async throws {
         try await withNodes(2) { (_, nodes) async throws in
-            let end = try await nodes[0].cache.warm(.pattern("{a,b,none,bad}/{1..30}")) { key, context in
+            let end = try await nodes[0].cache.withLoader { key, context in
                 if key.hasPrefix("none") { throw NotFound() }
                 if key.hasPrefix("bad") { throw CacheError(.tierUnavailable, "the source is down") }
                 context.tags = [String(key.prefix(1))]
                 return key
-            }
+            }.warm(.pattern("{a,b,none,bad}/{1..30}"))
             #expect(end.keys == 120 && end.values == 60 && end.failures == 30 && end.total == 120)
             try await nodes[1].cache.invalidate(tag: "a")
             #expect(try await nodes[1].cache.get("a/7") == nil)
@@ -109,12 +109,12 @@ struct WarmingPatternTests {
     @Test func `eight loaders run at a time, with the options of the reads`() throws {
         try simulate { clock in
             try await withCacheService(CacheService(clock: clock)) { service in
-                let cache = try service.cache("test", of: Int.self, keyedBy: Int.self)
-                let (start, options) = (clock.now, cache.options.with { $0.tags = ["all"] })
-                try await cache.warm(.range(1...80), options: options) { key, _ in
+                let cache = try service.cache("test", of: Int.self, keyedBy: Int.self) { $0.options.tags = ["all"] }
+                let start = clock.now
+                try await cache.withLoader { key, _ in
                     try await clock.sleep(for: .seconds(1))
                     return key
-                }
+                }.warm(.range(1...80))
                 #expect(start.duration(to: clock.now) == .seconds(10))
                 cache.invalidate(tag: "other")
                 #expect(cache.cached(80) == 80)

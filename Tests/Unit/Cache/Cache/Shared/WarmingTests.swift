@@ -20,9 +20,9 @@ struct WarmingTests {
             let (cache, loads) = (nodes[0].cache, Counter())
             var seen: [Int] = []
             let keys = ["no value"] + (0..<250).map { "\($0)" }
-            let end = try await cache.warm(.keys(keys), onProgress: { seen.append($0.keys) }) { keys in
+            let end = try await cache.withBatchLoader { keys in
                 try Self.load(keys, loads)
-            }
+            }.warm(.keys(keys), onProgress: { seen.append($0.keys) })
             #expect(end.keys == 251 && end.values == 250 && end.failures == 0 && end.total == 251)
             #expect(seen == [100, 200, 251] && loads.value == 3)
             #expect(cache.cached("249") == "value of 249")
@@ -36,7 +36,7 @@ struct WarmingTests {
             let keys = (0..<100).map { "\($0)" } + ["bad"] + (100..<250).map { "\($0)" }
             var last: WarmingProgress?
             await #expect(throws: (any Error).self) {
-                try await cache.warm(.keys(keys), onProgress: { last = $0 }, loader: { try Self.load($0, loads) })
+                try await cache.withBatchLoader { try Self.load($0, loads) }.warm(.keys(keys)) { last = $0 }
             }
             #expect(last?.failures == 100 && last?.values == 100)
             #expect(cache.cached("99") != nil && cache.cached("249") == nil)
@@ -48,11 +48,13 @@ struct WarmingTests {
         try await withNodes(2) { (_, nodes) async throws in
             let loads = Counter()
             let keys = (0..<120).map { "\($0)" }
-            try await nodes[0].cache.warm(.keys(keys)) { keys in try Self.load(keys, loads) }
+            try await nodes[0].cache.withBatchLoader { keys in try Self.load(keys, loads) }.warm(.keys(keys))
             #expect(loads.value == 2)
-            #expect(try await nodes[1].cache.warm(.lastRun) { keys in try Self.load(keys, loads) }.keys == 0)
+            #expect(
+                try await nodes[1].cache.withBatchLoader { keys in try Self.load(keys, loads) }.warm(.lastRun).keys == 0
+            )
             #expect(try await nodes[0].cache.saveKeys() == 120)
-            let end = try await nodes[1].cache.warm(.lastRun) { keys in try Self.load(keys, loads) }
+            let end = try await nodes[1].cache.withBatchLoader { keys in try Self.load(keys, loads) }.warm(.lastRun)
             #expect(end.values == 120 && end.total == 120 && loads.value == 2)
             #expect(nodes[1].cache.cached("7") == "value of 7")
             #expect(try await nodes[0].cache.saveKeys(limit: 5) == 5)
@@ -64,9 +66,11 @@ struct WarmingTests {
         try await withNodes(2) { (_, nodes) async throws in
             let loads = Counter()
             let keys = (0..<130).map { "eu/\($0)" } + ["us/1"]
-            try await nodes[0].cache.warm(.keys(keys)) { keys in try Self.load(keys, loads) }
+            try await nodes[0].cache.withBatchLoader { keys in try Self.load(keys, loads) }.warm(.keys(keys))
             let before = loads.value
-            let end = try await nodes[1].cache.warm(.prefix("eu/")) { keys in try Self.load(keys, loads) }
+            let end = try await nodes[1].cache.withBatchLoader { keys in try Self.load(keys, loads) }.warm(
+                .prefix("eu/")
+            )
             #expect(end.keys == 130 && end.values == 130 && end.total == 130 && loads.value == before)
             #expect(nodes[1].cache.cached("eu/9") != nil && nodes[1].cache.cached("us/1") == nil)
         }
@@ -78,7 +82,10 @@ struct WarmingTests {
             let (cache, loads) = (nodes[0].cache, Counter())
             let keys = (0..<300).map { "\($0)" }
             let warming = Task {
-                try await cache.warm(.keys(keys), keysPerSecond: 50) { keys in try Self.load(keys, loads) }
+                try await cache.withBatchLoader { keys in try Self.load(keys, loads) }.warm(
+                    .keys(keys),
+                    keysPerSecond: 50
+                )
             }
             for batch in 1...3 {
                 #expect(await eventually { loads.value == batch })
@@ -87,7 +94,7 @@ struct WarmingTests {
             }
             #expect(try await warming.value.values == 300)
             await #expect(throws: CacheError.self) {
-                try await cache.warm(.keys(keys), keysPerSecond: 0) { _ in [:] }
+                try await cache.withBatchLoader { _ in [:] }.warm(.keys(keys), keysPerSecond: 0)
             }
         }
     }
