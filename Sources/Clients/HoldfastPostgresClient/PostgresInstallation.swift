@@ -11,7 +11,7 @@ package struct PostgresInstallation: Sendable {
     }
 
     /// Whether all steps have run, so that the tables are those of this version.
-    let hasAllSteps: Bool
+    package let hasAllSteps: Bool
     /// How the part differs from what this version expects, the gravest first.
     let defects: [Defect]
     /// Why the last migration has failed.

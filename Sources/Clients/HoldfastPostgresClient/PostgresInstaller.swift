@@ -241,9 +241,16 @@ extension PostgresPool {
         let mayPass = self.settings.installs && found.canMigrate && found.obstacle?.isRefusal != true
         let cause = found.obstacle.map { " (\($0))" } ?? ""
         return PostgresFailure(
-            "the tables of Holdfast are those of an earlier version\(cause); run the output of "
+            "\(PostgresFailure.outdated)\(cause); run the output of "
                 + "`holdfast sql --schema \(self.settings.schema)` as their owner",
             state: mayPass ? "55000" : "42P17"
         )
     }
+}
+
+extension PostgresFailure {
+    fileprivate static let outdated = "the tables of Holdfast are those of an earlier version"
+
+    /// Whether a call was not made, because the tables need a migration.
+    package var isOutdated: Bool { self.description.hasPrefix(Self.outdated) }
 }

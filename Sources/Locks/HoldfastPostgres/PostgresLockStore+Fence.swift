@@ -42,8 +42,8 @@ extension PostgresLockStore: TransactionalStore {
     }
 
     package func blockingTransaction(of resource: Resource) async throws -> String? {
-        // A program that only looks can find no tables.
-        guard self.pool.lastInstallation(of: LockSchema.script) != nil else { return nil }
+        // A program that only looks can find no tables, or those of an earlier version.
+        guard self.pool.lastInstallation(of: LockSchema.script)?.hasAllSteps == true else { return nil }
         do {
             let sessions = try await self.pool.call(
                 PostgresStatement("lock_blockers_v3($1)", binding: [resource.name]),

@@ -112,6 +112,11 @@ public final class PostgresLockStore: LockStore {
                 let call = PostgresStatement("lock_read_v2(\(batch.lines.sqlLiteral))")
                     .reportingServer { mailbox.note(server: $0) }
                 return try await pool.call(call, of: LockSchema.script, installs: false, turn: batch.turn)
+            } catch  where error.isOutdated {
+                // Looking migrates nothing, and all tables that still need a migration have this reader.
+                return try await pool.query(
+                    "SELECT \"\(pool.settings.schema)\".lock_read_v1(\(batch.lines.sqlLiteral))"
+                )
             } catch {
                 guard error.isNotInstalled, pool.settings.installs else { throw error }
                 return Array(repeating: "", count: batch.count)

@@ -37,8 +37,9 @@ struct MigrationTests {
         let pid = try await user.send("BEGIN; SELECT pg_backend_pid() FROM \(self.schema).check('x', \(token))")[0]
 
         let new = try PostgresLockStore(url: await route.url(schema: self.schema))
-        // A call that only looks migrates nothing, and does not call the lock free.
-        await #expect(throws: LockError.self) { try await new.status(of: "x") }
+        // A call that only looks migrates nothing.
+        let found = try await new.status(of: "x")
+        #expect(found.holders.map(\.fencingToken) == [token] && found.waiters.count == 1)
         #expect(try await !self.isMigrated)
         #expect(try await new.acquire(Make.request("x", contention: .fail)).isBusy)
         await #expect(throws: PostgresFailure.self) {
