@@ -6,7 +6,8 @@ extension LockService {
     /// Waits for a lock, runs work while the lock is held, and releases the lock.
     ///
     /// The work runs in the caller's isolation, so it can change local variables and use the state of the calling actor.
-    /// A busy actor delays the work and the release, but not the renewals or the cancellation.
+    /// A busy actor delays the work and the release, but not the renewals or the cancellation of work that has begun.
+    /// Work whose lock is lost before it begins does not run.
     ///
     /// It has a child task of its own. If the lease is lost or cannot be renewed in time, the work is **cancelled before
     /// the lock can pass to another holder**, and then awaited. Work that ignores cancellation continues without the
@@ -101,10 +102,13 @@ extension LockService {
 
     @usableFromInline
     func hold(_ leases: [Lease], inIsolation work: () async throws -> Void) async throws {
-        try await lend(
-            { (_: Void) in try await work() },
-            to: { work in try await self.hold(leases) { try await work(()) } }
-        )
+        try await lend { (_: Void) in
+            // A busy actor can have kept the work waiting until the lock was lost.
+            for lease in leases { try lease.checkValid() }
+            try await work()
+        } to: { work in
+            try await self.hold(leases) { try await work(()) }
+        }
     }
 
     /// Runs work while several locks are held, and releases the locks.

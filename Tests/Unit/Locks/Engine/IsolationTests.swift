@@ -67,6 +67,27 @@ struct IsolationTests {
         }
     }
 
+    /// An actor whose steps run only when the test lets them.
+    actor BusyActor {
+        final class Queue: SerialExecutor {
+            let (jobs, continuation) = AsyncStream<UnownedJob>.makeStream()
+
+            func enqueue(_ job: consuming ExecutorJob) { self.continuation.yield(UnownedJob(job)) }
+        }
+
+        nonisolated let queue = Queue()
+        nonisolated var unownedExecutor: UnownedSerialExecutor { self.queue.asUnownedSerialExecutor() }
+
+        /// Returns whether work under a lock has begun, and the error of the call.
+        func work(on locks: LockService, way: Way) async -> (hasBegun: Bool, code: LockError.Code?) {
+            var hasBegun = false
+            do { try await way.hold(on: locks) { _ in hasBegun = true } } catch {
+                return (hasBegun, (error as? LockError)?.code)
+            }
+            return (hasBegun, nil)
+        }
+    }
+
     @TaskLocal static var request = 0
 
     @Test(arguments: Way.allCases)
@@ -129,6 +150,29 @@ struct IsolationTests {
             bench.store.script.withLock { $0.beforeRenew = nil }
             let isCancelled = try await way.hold(on: bench.locks) { _ in Task.isCancelled }
             #expect(isCancelled == false)
+        }
+    }
+
+    @Test(arguments: Way.allCases, [true, false])
+    func `work that has waited for its actor begins only if the lock is still held`(way: Way, isLost: Bool) throws {
+        try Bench.run { bench in
+            let actor = BusyActor()
+            let caller = bench.start {
+                defer { actor.queue.continuation.finish() }
+                return await actor.work(on: bench.locks, way: way)
+            }
+            let locks = [.withLocks, .tryWithLocks].contains(way) ? 2 : 1
+            var hasWaited = false
+            for await job in actor.queue.jobs {
+                if !hasWaited, bench.events.count("acquired") == locks {
+                    hasWaited = true
+                    if isLost { _ = try await bench.locks.forceRelease("a") }
+                    try await bench.sleep(.seconds(100))
+                }
+                job.runSynchronously(on: actor.unownedExecutor)
+            }
+            let (hasBegun, code) = try await caller.value
+            #expect(hasWaited && hasBegun == !isLost && code == (isLost ? .lost : nil))
         }
     }
 
