@@ -42,8 +42,7 @@ package enum JSONCheck {
     /// A duplicate name in an object is also an error: some parsers use its first value, and some the last.
     package static func fault(in bytes: [UInt8]) -> Fault? {
         if let offset = Self.endOfUTF8(bytes) {
-            let cause =
-                "this is not UTF-8, but Latin-1, Windows-1252 or the like; `iconv -t UTF-8 -f ENCODING` converts it"
+            let cause = "this is not UTF-8; `iconv -t UTF-8 -f ENCODING` converts it"
             return Self.fault(at: offset, in: bytes, cause: cause)
         }
         var rules = Self.rules

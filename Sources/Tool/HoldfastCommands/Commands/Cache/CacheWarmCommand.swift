@@ -25,7 +25,8 @@ package struct CacheWarmCommand: AsyncParsableCommand {
             If a key appears more than once, the last value counts, or with --if-absent the first one.
 
             If a line is wrong, its number is printed and the exit code is 65. A file or a list is then not stored at \
-            all, unless --skip-bad is given. The lines of a pipe are stored as they arrive.
+            all, unless --skip-bad is given. The lines of a pipe are stored as they arrive. A file that is no Unicode \
+            text is refused whole; pass it as - < FILE to see or skip the lines that are not UTF-8.
 
             If entries of the cache are encrypted, or have another codec or a schema version, the load stops without \
             the option for it.
