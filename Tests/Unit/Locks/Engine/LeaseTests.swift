@@ -33,14 +33,12 @@ struct LeaseTests {
             let lease = try await bench.locks.acquire("a", lease: .seconds(30))
             #expect(throws: LockError.self) { try lease.checkValid() }
             #expect(await lease.release() == .alreadyLost)
-            let cancelled = Collector<Bool>()
-            await #expect(throws: LockError.self) {
-                try await bench.locks.withLock("b", lease: .seconds(30)) { _ in
-                    try? await bench.sleep(.seconds(60))
-                    cancelled.append(Task.isCancelled)
+            let error = await #expect(throws: LockError.self) {
+                try await bench.locks.withLock("b", lease: .seconds(30)) { _ -> Void in
+                    Issue.record("the work has begun")
                 }
             }
-            #expect(cancelled.values == [true])
+            #expect(error?.code == .lost)
         }
     }
 
