@@ -25,7 +25,7 @@ def runs_each_time_once(lines: list[str]) -> bool:
 
 
 def is_taken_over(lines: list[str]) -> bool:
-    # The next night's time can come meanwhile, and bring a further run.
+    # The next time can come meanwhile, and bring a further run.
     return lines[:3] == ["A: begins attempt 1", "B: begins attempt 2", "B: has written the invoices"]
 
 
