@@ -28,6 +28,7 @@ struct Checks {
             try await withHoldfast(url: url) { second in
                 let checks = try Checks(first, beside: second)
                 try await checks.exclusion()
+                try await checks.isolation()
                 try await checks.endsOfLocks()
                 try await checks.loads()
                 try await checks.immediateLoads(in: first.caches)
@@ -48,6 +49,29 @@ struct Checks {
     }
 
     // MARK: - Locks
+
+    /// The optimiser must keep the change of the work to the caller's actor.
+    private func isolation() async throws {
+        actor Account {
+            private var visits = 0
+
+            func visit(_ name: Resource, on locks: LockService) async throws -> Int {
+                let actor: any Actor = self
+                try await locks.withLock(name) { _ in actor.preconditionIsolated() }
+                return try await locks.withLock(name) { _ in
+                    self.preconditionIsolated()
+                    await Task.yield()
+                    self.preconditionIsolated()
+                    self.visits += 1
+                    return self.visits
+                }
+            }
+        }
+        let account = Account()
+        for visit in 1...10 {
+            try self.expect(try await account.visit("account", on: self.locks[0]), is: visit, "the visits of an actor")
+        }
+    }
 
     private func exclusion() async throws {
         let log = Log<FencingToken>()

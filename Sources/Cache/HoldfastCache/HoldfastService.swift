@@ -347,11 +347,13 @@ public func withHoldfast<Result>(
     try await service.start()
     let result: Result
     do {
-        result = try await lend(body) { body in
+        result = try await lend {
+            try await body(service)
+        } to: { work in
             try await withThrowingTaskGroup(of: Bool.self) { group in
                 // Each task returns whether it is the work.
                 group.addTask {
-                    try await body(service)
+                    try await work.run()
                     return true
                 }
                 group.addTask {

@@ -102,7 +102,7 @@ public struct LockOptions: Sendable, Hashable {
 
     /// Returns the options with the arguments that a call was given.
     @inlinable
-    func replacing(
+    consuming func replacing(
         lease: Duration?,
         waitLimit: Duration? = nil,
         priority: Int? = nil,

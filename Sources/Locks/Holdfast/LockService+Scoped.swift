@@ -51,15 +51,17 @@ extension LockService {
         options: LockOptions = LockOptions(),
         _ work: (Lease) async throws -> Result
     ) async throws -> Result {
-        let options = options.replacing(
+        let held = try await self.acquire(
+            resource,
+            mode: mode,
             lease: lease,
-            waitLimit: waitingAtMost,
+            waitingAtMost: waitingAtMost,
             priority: priority,
             fairness: fairness,
             lockDelay: lockDelay,
-            label: label
+            label: label,
+            options: options.scoped
         )
-        let held = try await self.acquire(resource, mode: mode, options: options.scoped)
         return try await self.holding([held], inIsolation: { try await work(held) })
     }
 
@@ -94,20 +96,12 @@ extension LockService {
     @inlinable
     @inline(__always)
     func holding<Result>(_ leases: [Lease], inIsolation work: () async throws -> Result) async throws -> Result {
-        var result: Result?
-        try await self.hold(leases, inIsolation: { result = .some(try await work()) })
-        guard let result else { preconditionFailure("the work has no result") }
-        return result
-    }
-
-    @usableFromInline
-    func hold(_ leases: [Lease], inIsolation work: () async throws -> Void) async throws {
-        try await lend { (_: Void) in
-            // A busy actor can have kept the work waiting until the lock was lost.
-            for lease in leases { try lease.checkValid() }
-            try await work()
+        try await lend {
+            // A busy actor can have kept the work waiting until the loss of a lock has cancelled it.
+            if Task.isCancelled { for lease in leases { try lease.checkValid() } }
+            return try await work()
         } to: { work in
-            try await self.hold(leases) { try await work(()) }
+            try await self.hold(leases) { try await work.run() }
         }
     }
 
@@ -126,6 +120,7 @@ extension LockService {
     /// The steps of ``holding(_:work:)``.
     ///
     /// They know nothing of the type of the result, because generic asynchronous code would cost more than the lock.
+    @usableFromInline
     package func hold(_ leases: [Lease], work: @escaping @Sendable () async throws -> Void) async throws {
         let failure = await self.engine.runAsOwner(of: leases, work: work)
         var lost = self.engine.firstLoss(among: leases)

@@ -83,10 +83,10 @@ final class LockedBody: Sendable {
         let writer = Writer(base)
         try await StallWatch.run(limit: self.longestStall, failure: StalledClient()) { watch in
             writer.watch = watch
-            try await lend { (lease: Lease) in
-                try await Lease.adding([lease], as: lease) { try await self.body.write(writer) }
+            try await lend {
+                try await Lease.adding([self.lease], as: self.lease) { try await self.body.write(writer) }
             } to: { work in
-                try await self.locks.hold([self.lease]) { try await work(self.lease) }
+                try await self.locks.hold([self.lease]) { try await work.run() }
             }
         }
         try await writer.sendEnd()

@@ -44,7 +44,11 @@ struct TransactionOperation: Sendable {
         }
         try Task.checkCancellation()
         let operation = TransactionOperation(beginningOn: database, at: isolation, needing: leases)
-        return try await lend(work) { try await operation.run($0) }
+        return try await lend {
+            try await work(operation.preparedConnection())
+        } to: { work in
+            try await operation.run(work)
+        }
     }
 
     private init(beginningOn database: any Database, at isolation: TransactionIsolation?, needing leases: [Lease]) {
@@ -61,11 +65,11 @@ struct TransactionOperation: Sendable {
         self.ended.cascadeFailure(to: self.begun)
     }
 
-    private func run(_ work: @escaping @Sendable (any Database) async throws -> Void) async throws {
+    private func run(_ work: LentWork) async throws {
         try await withTaskCancellationHandler {
-            let connection = try await self.awaitConnection()
+            try await self.awaitConnection()
             do {
-                try await self.whileConnected { try await work(self.setIsolation(on: connection)) }
+                try await self.whileConnected { try await work.run() }
                 try Task.checkCancellation()
             } catch {
                 try await self.rollBack(after: error)
@@ -79,14 +83,16 @@ struct TransactionOperation: Sendable {
     }
 
     /// Waits for the pool; a connection that arrives after a cancellation goes back unused.
-    private func awaitConnection() async throws -> any Database {
-        do { return try await self.begun.futureResult.get() } catch {
+    private func awaitConnection() async throws {
+        do { _ = try await self.begun.futureResult.get() } catch {
             self.worked.fail(error)
             throw error
         }
     }
 
-    private func setIsolation(on connection: any Database) async throws -> any Database {
+    /// Returns the connection of the transaction that has begun, with its isolation level set.
+    private func preparedConnection() async throws -> any Database {
+        let connection = try await self.begun.futureResult.get()
         // SQLite, which tests may use, is always serializable.
         if let isolation, (connection as? any SQLDatabase)?.dialect.name != "sqlite" {
             try await connection.run(statement: "SET TRANSACTION ISOLATION LEVEL \(isolation.rawValue)")

@@ -19,10 +19,12 @@ package final class StallWatch: Sendable {
         work: (StallWatch) async throws -> Result
     ) async throws -> Result {
         let watch = StallWatch(limit: limit)
-        return try await lend(work) { work in
+        return try await lend {
+            try await work(watch)
+        } to: { work in
             try await withThrowingTaskGroup(of: Void.self) { group in
                 defer { group.cancelAll() }
-                group.addTask { try await work(watch) }
+                group.addTask { try await work.run() }
                 group.addTask {
                     try await watch.awaitStall()
                     throw failure

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-/// Lends a plain closure to a scoped call that takes an escaping `@Sendable` one, and runs it in the caller's isolation.
+/// Lends a plain closure to a child task, and runs it in the caller's isolation.
 ///
 /// Work under a lock needs a task of its own: a task stays cancelled, so the loss of a lock must not cancel the
 /// caller's. Swift lets only `@Sendable` closures into a child task, even if the parent does nothing but wait for it.
@@ -9,60 +9,70 @@
 /// - The caller is suspended until `scope` returns, and `scope` awaits the work. Only one of the two tasks at a time
 ///   uses what the closure captures.
 /// - The child task moves to the caller's actor before it calls the closure, so other calls of that actor are excluded.
-/// - The closure and its result stay in a ``LentWork``, which the caller empties. The runtime destroys a child task
-///   at any later time and on any thread, and by then the task refers to neither of them.
+/// - The closure stays in a ``LentWork``, which the caller empties. The runtime destroys a child task at any later
+///   time and on any thread, and by then the task refers neither to the closure nor to its result.
+///
+/// It is inlined, because each layer of asynchronous closures makes a lock cycle dearer by about one percent.
 ///
 /// - Parameters:
 ///   - work: The closure.
 ///   - isolation: The actor of the caller, if any.
-///   - scope: Calls the closure that it gets once and awaits it, or throws.
+///   - scope: Runs the work that it gets once and awaits it, or throws.
 /// - Returns: The result of the work.
 /// - Throws: The error of `scope`.
-package func lend<Argument: Sendable, Result>(
-    _ work: (Argument) async throws -> Result,
+@inlinable
+@inline(__always)
+package func lend<Result>(
+    _ work: () async throws -> Result,
     isolation: isolated (any Actor)? = #isolation,
-    to scope: (@escaping @Sendable (Argument) async throws -> Void) async throws -> Void
+    to scope: (LentWork) async throws -> Void
 ) async throws -> Result {
-    try await LentWork.lend(to: scope) { argument in
-        // A closure that uses the isolated parameter runs on that actor.
-        _ = isolation
-        return try await work(argument)
+    var result: Result?
+    try await LentWork.lend(to: scope) {
+        // A closure that uses the isolated parameter runs on that actor. Without a call before the work, the optimiser
+        // of Swift 6.3.1 drops the change to the actor.
+        isolation?.preconditionIsolated()
+        result = .some(try await work())
     }
+    guard let result else { preconditionFailure("the scope returned without its work") }
+    return result
 }
 
-/// A closure and its result while a child task runs it.
-private final class LentWork<Argument: Sendable, Result>: @unchecked Sendable {
+/// A closure while a child task runs it.
+@usableFromInline
+package final class LentWork: @unchecked Sendable {
     /// Swift 6.2.3 crashes at `withoutActuallyEscaping` of a `nonisolated(nonsending)` closure.
-    typealias Work = @concurrent (Argument) async throws -> Result
+    @usableFromInline
+    typealias Work = @concurrent () async throws -> Void
 
-    private var work: Work?
-    private var result: Result?
+    @usableFromInline
+    var work: Work?
 
-    private init(_ work: @escaping Work) { self.work = work }
+    @inlinable
+    init(_ work: @escaping Work) { self.work = work }
 
-    /// Lets a scope call the work, and returns the result of the work.
+    /// Lets a scope run the work.
+    @inlinable
+    @inline(__always)
     static func lend(
-        to scope: (@escaping @Sendable (Argument) async throws -> Void) async throws -> Void,
+        to scope: (LentWork) async throws -> Void,
         isolation: isolated (any Actor)? = #isolation,
         work: Work
-    ) async throws -> Result {
+    ) async throws {
         try await withoutActuallyEscaping(work) { work in
+            _ = isolation
             let lent = LentWork(work)
-            defer { lent.empty() }
-            try await scope { try await lent.run(with: $0, isolation: isolation) }
-            guard let result = lent.result else { preconditionFailure("the scope returned without its work") }
-            return result
+            defer { lent.work = nil }
+            try await scope(lent)
         }
     }
 
-    private func run(with argument: Argument, isolation: isolated (any Actor)?) async throws {
+    /// Runs the closure in the isolation of its lender.
+    @inlinable
+    @inline(__always)
+    package func run() async throws {
         guard let work = self.work.take() else { preconditionFailure("lent work runs once, within its scope") }
-        self.result = .some(try await work(argument))
-    }
-
-    private func empty() {
-        self.work = nil
-        self.result = nil
+        try await work()
     }
 }
 

@@ -46,10 +46,10 @@ extension MultiLease {
 extension Engine {
     /// Runs work in the caller's isolation as the owner of leases that the caller releases itself.
     fileprivate func within<Result>(_ leases: [Lease], work: () async throws -> Result) async throws -> Result {
-        try await lend { (_: Void) in
+        try await lend {
             try await work()
         } to: { lent in
-            let failure = await self.runAsOwner(of: leases) { try await lent(()) }
+            let failure = await self.runAsOwner(of: leases) { try await lent.run() }
             try self.concludeWork(with: failure, after: self.firstLoss(among: leases))
         }
     }
@@ -57,10 +57,10 @@ extension Engine {
     /// Does the same for work that cannot throw, and so learns of a loss only by its cancellation.
     fileprivate func within<Result>(_ leases: [Lease], work: () async -> Result) async -> Result {
         do {
-            return try await lend { (_: Void) in
+            return try await lend {
                 await work()
             } to: { lent in
-                _ = await self.runAsOwner(of: leases) { try await lent(()) }
+                _ = await self.runAsOwner(of: leases) { try await lent.run() }
             }
         } catch {
             preconditionFailure("neither the work nor its scope throws")
