@@ -4,7 +4,7 @@ version: 1
 builder:
   configs:
     # These need no C library.
-    - documentation_targets: [Holdfast, HoldfastCache, HoldfastCore]
+    - documentation_targets: [Holdfast, HoldfastCache, HoldfastCore, HoldfastTiers]
     - platform: linux
       target: HoldfastCache
     - platform: macos-spm

@@ -62,7 +62,7 @@ ZOOKEEPER := libzookeeper-java libslf4j-java openjdk-17-jre-headless
 SERVERS := less tmux xz-utils redis-server postgresql pgbouncer memcached nats-server python3-pymemcache $(ZOOKEEPER)
 FAULTS := stunnel4 redis-tools libfaketime openssl openjdk-17-jdk-headless libcurator-recipes-java python3-kazoo python3-redis python3-pip
 
-.PHONY: help demo examples check-examples unit packages test traits vapor optimised conformance server-faults faults chaos soak check-soak check mutants fuzz sanitize lint release oldest platforms portability docs check-docs check-manifests check-tutorial format bench bench-cache bench-fleet instructions command program install package clean
+.PHONY: help demo examples check-examples unit packages test traits vapor optimised conformance server-faults faults chaos soak check-soak check mutants load-mutants fuzz sanitize lint release oldest platforms portability docs check-docs check-manifests check-tutorial format bench bench-all calls bench-cache bench-fleet instructions command program install package clean
 
 help: ## Say what can be made
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
@@ -182,6 +182,10 @@ mutants: ## Plant bugs in a copy of the sources, which `make chaos` must find (O
 	@.ci/say .build-chaos/mutants "compiling a copy of the workers" "4 minutes"
 	@SWIFT="$(SWIFT)" TRAITS="$(TRAITS)" PAGE=$(CHAOS_PAGE) python3 Tests/Chaos/mutants.py "$(ONLY)"
 
+load-mutants: ## Plant bugs in a copy of the cache's load path, which its unit tests must find (ONLY=join,…; 15 minutes)
+	@.ci/bootstrap python3
+	@SWIFT="$(SWIFT)" python3 Tests/Chaos/load_mutants.py "$(ONLY)"
+
 fuzz: ## Give generated input to the parsers (ONLY=redis,cron,…; FUZZ_SECONDS=20 for each)
 	@.ci/bootstrap python3 tzdata $(LIBRARIES) libsnappy-dev
 	@.ci/say .build-fuzz "compiling the fuzzers" "5 minutes"
@@ -209,6 +213,7 @@ lint: ## Check format, documentation and house rules
 	@.ci/kits.py
 	@.ci/release.py
 	@python3 Tests/Chaos/mutants.py --check
+	@python3 Tests/Chaos/load_mutants.py --check
 
 release: ## Check the version, the changelog and the build, and tag the last commit; pushes nothing (after `make traits`)
 	@HOLDFAST_TESTS=trait,$(ALSO) $(COMPILE) .ci/release.py --tag \
@@ -258,14 +263,23 @@ check-tutorial: ## Follow Docs/Tutorial.md as printed, against a clone of the la
 format: ## Format the sources in place
 	@$(SWIFT) format --in-place --parallel --recursive Sources Tests Benchmarks Package.swift Examples/Sources Examples/VaporShop Examples/Package.swift
 
-bench: export HOLDFAST_STORE := $(value STORE)
-bench: command ## Measure the rates of the README: in memory, on SQLite, Redis and Redlock (STORE=URL for another store)
-	@.ci/bootstrap redis-server postgresql
-	@python3 -B Benchmarks/headline.py .build/release/holdfast
-	@python3 -B Benchmarks/triggers.py .build/release/holdfast
-	@$(MAKE) --no-print-directory bench-cache
+bench bench-all: export HOLDFAST_STORE := $(value STORE)
+BENCH_ALL = python3 -B Benchmarks/all.py "$(OPTIMISED_BUILD)/release/Calls" $(if $(BESIDE),--beside "$(BESIDE)")
 
-bench-cache: ## Measure a service with each kind of cache beside one without; a part of `make bench` (BESIDE=another RowReader)
+bench: calls ## Measure the main rates of locks and caches on each store (STORE=URL for your own)
+	@$(BENCH_ALL) --only ': (lock|local hit|local miss|shared miss) x'
+
+bench-all: calls program ## Time each feature through the library, the command and HTTP (ONLY='Redis: .*lock', BESIDE=another Calls; 30 minutes)
+	@.ci/bootstrap wrk
+	@$(BENCH_ALL) --command .build/release/holdfast --only "$(ONLY)"
+	@[ -n "$(ONLY)" ] || python3 -B Benchmarks/triggers.py .build/release/holdfast
+
+# The library's part of `bench` and `bench-all`.
+calls:
+	@.ci/bootstrap python3 $(LIBRARIES) redis-server postgresql $(ZOOKEEPER)
+	@$(COMPILE_OPTIMISED),ZooKeeper --product Calls
+
+bench-cache: ## Measure a service with each kind of cache beside one without (BESIDE=another RowReader)
 	@.ci/bootstrap python3 libhiredis-dev libpq-dev libsqlite3-dev libzookeeper-mt-dev redis-server postgresql $(ZOOKEEPER)
 	@$(COMPILE_OPTIMISED),ZooKeeper --product RowReader
 	@python3 -B Benchmarks/worth.py $(BESIDE) "$(OPTIMISED_BUILD)/release/RowReader"
@@ -279,7 +293,7 @@ instructions: optimised ## Compare the instructions of a lock cycle, hits, a wri
 	@.ci/bootstrap python3 valgrind postgresql
 	@python3 -B Benchmarks/instructions.py "$(OPTIMISED_BUILD)/release/HoldfastOptimisedChecks" $(if $(filter yes,$(WRITE)),--write)
 
-# The optimised `holdfast`, for `bench`.
+# The optimised `holdfast`.
 command:
 	@.ci/bootstrap python3 binutils $(LIBRARIES) $(COMPRESSIONS)
 	@.ci/say .build/release/holdfast "compiling an optimised holdfast" "8 minutes"

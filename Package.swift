@@ -11,12 +11,20 @@ let isLinux = false
 
 let libraries = [
     "HoldfastCore", "Holdfast", "HoldfastSQLiteLocks", "HoldfastRedis", "HoldfastZooKeeper",
-    "HoldfastCache", "HoldfastFileCache", "HoldfastMemcached", "HoldfastNATS", "HoldfastHazelcast",
+    "HoldfastCache", "HoldfastRuntime",
     "HoldfastPostgres", "HoldfastPostgresCache", "HoldfastPostgresKit", "HoldfastVapor", "HoldfastVaporCommands",
-    "HoldfastCodec", "HoldfastCompression", "HoldfastEncryption", "HoldfastKit",
+    "HoldfastCompression", "HoldfastKit",
     "HoldfastHummingbird", "HoldfastHTTPClient", "HoldfastGRDB", "HoldfastMacros", "HoldfastPrometheus",
     "HoldfastAlerts", "HoldfastServer", "HoldfastAccess", "HoldfastAudit", "HoldfastTesting",
 ]
+// These need only HoldfastTiers themselves. Their products bring the cache that a program uses them with.
+let cacheParts = [
+    "HoldfastFileCache", "HoldfastMemcached", "HoldfastNATS", "HoldfastHazelcast", "HoldfastCodec",
+    "HoldfastEncryption",
+]
+let products: [Product] =
+    libraries.map { .library(name: $0, targets: [$0]) }
+    + cacheParts.map { .library(name: $0, targets: [$0, "HoldfastCache"]) }
 let tools: [Product] = [
     .executable(name: "holdfast", targets: ["HoldfastTool"]),
     .executable(name: "holdfast-serve", targets: ["HoldfastServeTool"]),
@@ -26,11 +34,11 @@ let tools: [Product] = [
 let package = Package(
     name: "holdfast",
     platforms: [.macOS(.v15)],
-    products: libraries.map { .library(name: $0, targets: [$0]) } + [
+    products: products + [
         // Programs that only cache may import HoldfastRedis too, for RedisConfiguration.
-        .library(name: "HoldfastRedisCache", targets: ["HoldfastRedisCache", "HoldfastRedis"]),
+        .library(name: "HoldfastRedisCache", targets: ["HoldfastRedisCache", "HoldfastRedis", "HoldfastCache"]),
         // Programs that share values with Python may import HoldfastCodec too, for PythonValue.
-        .library(name: "HoldfastPython", targets: ["HoldfastPython", "HoldfastCodec"]),
+        .library(name: "HoldfastPython", targets: ["HoldfastPython", "HoldfastCodec", "HoldfastCache"]),
     ] + (isLinux ? tools : []),
     traits: [
         .trait(name: "Tracing", description: "TracingObserver: lock events to swift-distributed-tracing."),
@@ -120,12 +128,14 @@ let syntax =
 
 let base: Uses = ["HoldfastCore", "HoldfastSystem"]
 let locks: Uses = ["Holdfast"]
-let cache: Uses = locks + ["HoldfastCache"]
+let tier: Uses = locks + ["HoldfastTiers"]
+let cache: Uses = tier + ["HoldfastCache"]
+let runtime: Uses = cache + ["HoldfastRuntime"]
 let stores: Uses = ["HoldfastSQLiteLocks", "HoldfastRedis", "HoldfastPostgres", "HoldfastZooKeeper"]
 let cacheServers: Uses = ["HoldfastMemcached", "HoldfastNATS", "HoldfastHazelcast"]
 let tiers: Uses = ["HoldfastRedisCache", "HoldfastPostgresCache", "HoldfastFileCache"] + cacheServers
 let values: Uses = ["HoldfastCodec", "HoldfastCompression", "HoldfastEncryption"]
-let operations: Uses = ["HoldfastAccess", "HoldfastAlerts", "HoldfastAudit", "HoldfastViews"]
+let operations: Uses = ["HoldfastAccess", "HoldfastAlerts", "HoldfastAudit", "HoldfastOperators", "HoldfastViews"]
 let compressors = ["LZ4", "Snappy", "Zstd"].flatMap { use("C\($0)", if: $0) }
 
 area("C") {
@@ -161,26 +171,31 @@ area("Locks") {
 }
 area("Cache") {
     let keyValueClient: Uses = ["HoldfastConnection", "HoldfastKeyValue", "HoldfastRequestClient"]
-    module("HoldfastCache", uses: locks + deque + heap + telemetry)
-    module("HoldfastRedisCache", uses: cache + ["HoldfastRedisClient"] + nio, embeds: "Scripts")
-    module("HoldfastFileCache", uses: cache + ["HoldfastSQLiteClient"])
-    module("HoldfastMemcached", uses: cache + ["HoldfastConnection", "HoldfastKeyValue"] + deque + nio)
-    module("HoldfastKeyValue", uses: cache)
-    module("HoldfastRequestClient", uses: cache + ["HoldfastConnection"] + nio)
+    module("HoldfastEviction")
+    module("HoldfastTiers", uses: locks)
+    module("HoldfastCache", uses: tier + ["HoldfastEviction"] + deque + heap + telemetry)
+    module("HoldfastRuntime", uses: cache + telemetry)
+    module("HoldfastQuorumTable", uses: cache)
+    module("HoldfastOperators", uses: cache)
+    module("HoldfastRedisCache", uses: tier + ["HoldfastRedisClient"] + nio, embeds: "Scripts")
+    module("HoldfastFileCache", uses: tier + ["HoldfastSQLiteClient"])
+    module("HoldfastMemcached", uses: tier + ["HoldfastConnection", "HoldfastKeyValue"] + deque + nio)
+    module("HoldfastKeyValue", uses: tier)
+    module("HoldfastRequestClient", uses: tier + ["HoldfastConnection"] + nio)
     module("HoldfastPostgresCache", uses: cache + ["HoldfastPostgresClient", "HoldfastKeyValue"], embeds: "SQL")
-    module("HoldfastNATS", uses: cache + keyValueClient + deque + nio + signatures)
-    module("HoldfastHazelcast", uses: cache + keyValueClient + nio)
+    module("HoldfastNATS", uses: tier + keyValueClient + deque + nio + signatures)
+    module("HoldfastHazelcast", uses: tier + keyValueClient + nio)
 }
 area("Values") {
     let python: Uses = ["HoldfastCodec", "HoldfastCompression", "HoldfastRedisCache"]
-    module("HoldfastCodec", uses: cache + protobuf + yams)
-    module("HoldfastCompression", uses: cache + ["CZlib"] + compressors, isUnsafe: true)
-    module("HoldfastEncryption", uses: cache + encryption)
+    module("HoldfastCodec", uses: tier + protobuf + yams)
+    module("HoldfastCompression", uses: cache + ["HoldfastOperators", "CZlib"] + compressors, isUnsafe: true)
+    module("HoldfastEncryption", uses: tier + encryption)
     module("HoldfastPython", uses: python + crypto, embeds: "Scripts")
 }
 area("Integrations") {
     let usualStores: Uses = ["HoldfastRedis", "HoldfastRedisCache", "HoldfastSQLiteLocks", "HoldfastFileCache"]
-    let setup: Uses = cache + logging + metrics
+    let setup: Uses = runtime + logging + metrics
     module("HoldfastPostgresKit", uses: setup + ["HoldfastPostgres", "HoldfastPostgresCache"])
     let optionalStores = use("HoldfastPostgresKit", if: "Postgres") + use("HoldfastZooKeeper", if: "ZooKeeper")
     module("HoldfastKit", uses: setup + usualStores + optionalStores + configuration)
@@ -188,8 +203,8 @@ area("Integrations") {
     module("HoldfastVapor", uses: setup + ["HoldfastPostgresKit"] + webLayer + http + vapor)
     let certificates = use("NIOSSL", from: "swift-nio-ssl", if: "HTTPClient")
     module("HoldfastHTTPClient", uses: cache + ["HoldfastWeb"] + httpClient + certificates)
-    module("HoldfastWeb", uses: cache + http + logging)
-    module("HoldfastHummingbird", uses: cache + webLayer + hummingbird)
+    module("HoldfastWeb", uses: runtime + ["HoldfastQuorumTable"] + http + logging)
+    module("HoldfastHummingbird", uses: runtime + webLayer + hummingbird)
     module("HoldfastGRDB", uses: cache + ["CHoldfastSQLite"] + grdb + lifecycle)
     module("HoldfastMacros", uses: cache + ["HoldfastMacrosPlugin"])
     Target.macro(name: "HoldfastMacrosPlugin", dependencies: syntax, swiftSettings: strict())
@@ -199,11 +214,11 @@ area("Integrations") {
 area("Server") {
     module("HoldfastAccess", uses: crypto)
     module("HoldfastAudit", uses: crypto)
-    module("HoldfastViews", uses: cache + ["HoldfastAlerts"])
+    module("HoldfastViews", uses: cache + ["HoldfastAlerts", "HoldfastOperators", "HoldfastQuorumTable"])
     module("HoldfastServer", uses: cache + operations + ["HoldfastWeb"] + hummingbird, embeds: "Page")
 }
 area("Tool") {
-    let postgres: Uses = cache + ["HoldfastPostgres", "HoldfastPostgresCache", "HoldfastTerminal"] + arguments
+    let postgres: Uses = runtime + ["HoldfastPostgres", "HoldfastPostgresCache", "HoldfastTerminal"] + arguments
     module("HoldfastTerminal", uses: isLinux ? ["CHoldfastProcess"] : [])
     module("HoldfastStoreCommands", uses: postgres + operations)
     module("HoldfastVaporCommands", uses: postgres + ["HoldfastStoreCommands", "HoldfastVapor"] + vapor)
@@ -239,7 +254,7 @@ let web = hummingbird + httpClient + use("HummingbirdTesting", from: "hummingbir
 package.targets.append(.target(name: "CHoldfastTestDefaults", path: "Tests/Support/Defaults", publicHeadersPath: "."))
 support("HoldfastTestSupport", in: "Common")
 support("CacheTestSupport", in: "Cache", uses: ["HoldfastTestSupport", "HoldfastKeyValue", "HoldfastViews"])
-support("RedisTestSupport", in: "Redis", uses: ["HoldfastTestSupport"] + redis)
+support("RedisTestSupport", in: "Redis", uses: ["HoldfastTestSupport", "HoldfastOperators"] + redis)
 support("TierTestSupport", in: "Tiers", uses: ["HoldfastTestSupport"] + tiers, exclude: ["hazelcast_member.py"])
 support("PostgresTestSupport", in: "Postgres", uses: ["HoldfastTestSupport", "HoldfastPostgres"], exclude: ["SQL"])
 support("ZooKeeperTestSupport", in: "ZooKeeper", uses: ["HoldfastTestSupport", "HoldfastZooKeeper"])
@@ -266,7 +281,7 @@ tests("Locks/Postgres", .unit, .integration, .fault, uses: ["PostgresTestSupport
 tests("Locks/PostgresOrders", .fault, uses: ["PostgresTestSupport"])
 tests("Locks/ZooKeeper", .unit, uses: ["ZooKeeperTestSupport"] + recorders)
 tests("Locks/ZooKeeper", .fault, uses: ["ZooKeeperTestSupport"] + recorders, scripts: ["Partners"])
-tests("Cache/Cache", .unit, .fault, uses: ["CacheTestSupport", "CacheTraces"] + recorders)
+tests("Cache/Cache", .unit, .fault, uses: ["CacheTestSupport", "CacheTraces", "HoldfastRuntime"] + recorders)
 tests("Cache/RedisCache", .unit, .integration, uses: ["RedisTestSupport"])
 tests("Cache/RedisCache", .fault, uses: ["RedisTestSupport", "CacheTestSupport"])
 let postgresCache: Uses = ["PostgresTestSupport", "HoldfastPostgresCache", "HoldfastKit", "HoldfastPostgresKit"]
@@ -306,7 +321,12 @@ tests("Server/Server", .unit, uses: ["HoldfastServer", "HoldfastViews"])
 if isLinux {
     support("CommandTestSupport", in: "Command", uses: ["PostgresTestSupport", "HoldfastCommands"])
     let servers: Uses = ["RedisTestSupport", "PostgresTestSupport"]
-    tests("Locks/Stores", .integration, .fault, uses: stores + ["HoldfastGRDB", "HoldfastViews"] + servers)
+    tests(
+        "Locks/Stores",
+        .integration,
+        .fault,
+        uses: stores + ["HoldfastGRDB", "HoldfastRuntime", "HoldfastViews"] + servers
+    )
     tests("Locks/ZooKeeper", .integration, uses: ["ZooKeeperTestSupport"] + recorders)
     tests("Locks/SQLite", .fault, uses: ["HoldfastGRDB", "HoldfastSQLiteLocks"] + commands)
     tests("Cache/Tiers", .integration, uses: ["TierTestSupport", "CacheTestSupport"] + commands + nio)
@@ -390,8 +410,8 @@ if kinds.contains("optimised") {
     checks.exclude = ["run"]
     package.targets.append(checks)
 }
-// The replicas of Benchmarks/worth.py and Benchmarks/fleet.py.
-for name in kinds.contains("bench") ? ["RowReader", "FleetReplica"] : [] {
+// The programs of Benchmarks/all.py, Benchmarks/worth.py and Benchmarks/fleet.py.
+for name in kinds.contains("bench") ? ["Calls", "RowReader", "FleetReplica"] : [] {
     let replica = Target.executableTarget(name: name, path: "Benchmarks/\(name)", packageAccess: false)
     replica.dependencies = ["HoldfastKit", "HoldfastPostgresCache", "CPostgres", "CHiredis"]
     replica.swiftSettings = [.treatAllWarnings(as: .error)]

@@ -26,15 +26,17 @@ from modulemaps import module_map_flags
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 # What a library brings: its own declarations, and those of modules that it exports again.
 EXPORTED = {
+    "HoldfastCache": ["HoldfastEviction", "HoldfastTiers"],
     "HoldfastHTTPClient": ["HoldfastWeb"],
     "HoldfastHummingbird": ["HoldfastWeb"],
     "HoldfastMemcached": ["HoldfastConnection"],
     "HoldfastPostgres": ["HoldfastPostgresClient"],
     "HoldfastRedis": ["HoldfastRedisClient"],
+    "HoldfastServer": ["HoldfastOperators"],
     "HoldfastVapor": ["HoldfastWeb"],
 }
 MANIFEST = (ROOT / "Package.swift").read_text(encoding="utf-8")
-LISTED = re.findall(r'"(\w+)"', re.search(r"let libraries = \[(.*?)\]", MANIFEST, re.DOTALL)[1])
+LISTED = re.findall(r'"(\w+)"', " ".join(re.findall(r"let (?:libraries|cacheParts) = \[(.*?)\]", MANIFEST, re.DOTALL)))
 LIBRARIES = LISTED + re.findall(r'\.library\(name: "(\w+)"', MANIFEST)
 CATALOG = ROOT / "Docs" / "Reference.docc"
 MODULE = "Holdfast"

@@ -26,7 +26,7 @@ BY_PATH = {
     "faults zookeeper": r"HoldfastZooKeeper/|Faults/Locks/ZooKeeper/",
     "faults sqlite": r"HoldfastSQLite\w*/|Faults/Locks/SQLite/",
     "faults commands": r"Holdfast(Commands|Console|Process)/|Faults/Tool/",
-    "faults cache": r"HoldfastCache/|Faults/Cache/Cache/",
+    "faults cache": r"Holdfast(Cache|Tiers)/|Faults/Cache/Cache/",
     "faults tiers": r"Holdfast(Memcached\w*|NATS|Hazelcast|KeyValue|FileCache|Connection)/|Faults/Cache/Tiers/",
     "faults random": r"HoldfastCore/Lock|Holdfast/Engine/|HoldfastTesting/.*Contract",
     "faults tls": r"^Sources/.*TLS",

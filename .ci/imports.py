@@ -13,7 +13,8 @@ ROOT = pathlib.Path(__file__).resolve().parents[1]
 # An area imports only the areas before it.
 AREAS = ["C", "Base", "Clients", "Locks", "Cache", "Values", "Integrations", "Server", "Tool"]
 # In Locks and Cache, all modules but these are stores, tiers and buses, which do not import each other.
-ENGINES = {"Holdfast", "HoldfastCache", "HoldfastKeyValue", "HoldfastRequestClient"}
+ENGINES = {"Holdfast", "HoldfastKeyValue", "HoldfastRequestClient"}
+ENGINES |= {"HoldfastEviction", "HoldfastTiers", "HoldfastCache", "HoldfastRuntime", "HoldfastQuorumTable", "HoldfastOperators"}
 # The tier for Python takes a RedisCacheConnection.
 EXCEPTIONS = {("HoldfastPython", "HoldfastRedisCache")}
 # They make stores and tiers from a URL.

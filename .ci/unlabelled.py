@@ -17,7 +17,7 @@ MOST_ARGUMENTS = 5
 # Public functions that programs already call, and those that mirror them.
 # LockOptions and CacheServiceConfiguration are the types for new ones.
 RELEASED = {
-    "CacheService.swift": {"withCacheService"},
+    "CacheService+Running.swift": {"withCacheService"},
     "DistributedSemaphore.swift": {"withPermit"},
     "HoldfastService+URL.swift": {"withHoldfast"},
     "LockOptions.swift": {"replacing"},

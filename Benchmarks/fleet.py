@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from statements import private_server, run
-from worth import free_port, processor_seconds, redis_on, running, zookeeper_on
+from stores import free_port, processor_seconds, redis_on, running, zookeeper_on
 
 STORES = ["postgres", "redis", "zookeeper"]
 SETTLING_SECONDS = 7

@@ -12,7 +12,7 @@ import os
 import statistics
 import sys
 
-from locks import bench
+from bench_command import bench
 from statements import run
 from triggers import compare, pgbench
 

@@ -9,10 +9,7 @@ interleaved rounds. The ways redlock and zookeeper have their locks there, and t
 import argparse
 import contextlib
 import json
-import os
-import pathlib
 import random
-import socket
 import statistics
 import subprocess
 import tempfile
@@ -21,6 +18,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from statements import private_server, run
+from stores import free_port, processor_seconds, redis_on, zookeeper_on
 
 ROWS = 1_000_000
 REPLICAS = 3
@@ -52,32 +50,6 @@ class Servers(NamedTuple):
     pids: list[int]
     # The URL of the locks, for the ways that have a store of their own for them.
     locks: dict[str, str]
-
-
-def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])
-
-
-@contextlib.contextmanager
-def running(*command: str) -> Iterator[int]:
-    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as server:
-        try:
-            yield server.pid
-        finally:
-            server.terminate()
-
-
-def redis_on(port: int, *options: str) -> contextlib.AbstractContextManager[int]:
-    return running("redis-server", "--bind", "127.0.0.1", "--port", str(port), "--save", "", *options)
-
-
-def zookeeper_on(port: int, folder: str) -> contextlib.AbstractContextManager[int]:
-    settings = pathlib.Path(folder, "zoo.cfg")
-    settings.write_text(f"tickTime=2000\ndataDir={folder}\nclientPort={port}\nclientPortAddress=127.0.0.1\nadmin.enableServer=false\n")
-    jars = "/usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar"
-    return running("java", "-cp", jars, "org.apache.zookeeper.server.ZooKeeperServerMain", str(settings))
 
 
 @contextlib.contextmanager
@@ -123,16 +95,6 @@ def changing_rows(url: str, keys: int) -> Iterator[None]:
     finally:
         done.set()
         thread.join()
-
-
-def processor_seconds(pid: int) -> float:
-    """Returns the time of a process and its children."""
-    try:
-        fields = pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-        children = pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
-    except OSError:
-        return 0
-    return sum(map(int, fields[11:15])) / os.sysconf("SC_CLK_TCK") + sum(processor_seconds(int(child)) for child in children)
 
 
 def measure(program: str, way: str, case: Case, servers: Servers, seconds: float) -> list[float]:

@@ -8,6 +8,8 @@ enum Operations: String {
     case lock, hit, batch, write, miss, cold
     /// A hit of a cache that has its loader.
     case loading
+    /// A write-through of a shared cache, with a writer that does nothing.
+    case through
     /// Only listens to the bus, for as many seconds.
     case idle
 
@@ -53,6 +55,11 @@ enum Operations: String {
             print("listening")
             fflush(nil)
             try await Task.sleep(for: .seconds(count))
+        case .through:
+            let shared = try service.caches.sharedCache("written", of: Product.self, keyedBy: Int.self) {
+                $0.writing = .through { _ in }
+            }
+            for id in ids { try await shared.writeToSource(Product(id: id), for: id % 1000) }
         case .cold:
             let shared = try service.caches.sharedCache("shared", configure: configure)
             for id in ids { _ = try await shared.value(for: id) { Product(id: id) } }

@@ -77,6 +77,8 @@ public struct LockError: Error, Sendable {
     public let underlying: (any Error)?
     /// Whether the work that has failed may have had its effect.
     package var followsEffect = false
+    /// Whether a detached lock has ended, which no further attempt brings back.
+    private var isFinal = false
     /// Whether the store is down, or refuses all its clients for a time, as a read-only or a full one does.
     ///
     /// Each store decides this where it converts its replies. Other errors last until somebody changes something.
@@ -92,13 +94,17 @@ public struct LockError: Error, Sendable {
 
     /// Whether the same call can succeed later or in another process, as after a timeout, a lost lock or an outage.
     ///
-    /// A read-only or full store counts as an outage.
+    /// A read-only or full store counts as an outage. The end of a reservation or of a detached lock is not temporary.
     public var isTemporary: Bool {
-        self.isPassing || [.timeout, .lost, .fenced, .deadlock, .notRunning].contains(self.code)
+        guard !self.isFinal else { return false }
+        return self.isPassing || [.timeout, .lost, .fenced, .deadlock, .notRunning].contains(self.code)
     }
 
     /// The status for an HTTP request that ends with this error: 409 for a conflict, 503 if it is temporary, or 500.
+    ///
+    /// It is 410 for a reservation or a detached lock that has ended.
     public var httpStatus: Int {
+        if self.isFinal { return 410 }
         if [.deadlock, .upgradeConflict, .fenced].contains(self.code) { return 409 }
         return self.isTemporary ? 503 : 500
     }
@@ -132,6 +138,12 @@ public struct LockError: Error, Sendable {
         self.deadlock = deadlock
         self.underlying = underlying
         self.isPassing = code == .storeUnavailable || code == .limitReached
+    }
+
+    /// Creates the error for a detached lock that is no longer held.
+    package init(endOf resource: Resource) {
+        self.init(.lost, "the grant of \(resource) is not held any more")
+        self.isFinal = true
     }
 
     /// Returns the error as one that ``isPassing``, if a condition holds.

@@ -8,7 +8,7 @@ struct Hold: Sendable {
         let holding: [String]
     }
 
-    let request: LockRequest
+    var request: LockRequest
     var mode: LockMode
     var token: FencingToken
     let since: Timestamp

@@ -256,6 +256,13 @@ package struct LockTable: Sendable {
         return holds.map { Self.holder($0, at: now) }
     }
 
+    /// Replaces the description of the owner of a grant, if it is held.
+    package mutating func renameHolder(of grant: GrantKey, to owner: OwnerID) {
+        guard var hold = self.entries[grant.resource]?.holders.take(grant.id) else { return }
+        hold.request.owner = owner
+        self.entries[grant.resource]?.holders.insert(hold)
+    }
+
     /// Takes a resource away from its holders.
     ///
     /// The resource then stays blocked for the lock delay of the holders, because they may not have noticed yet.

@@ -47,7 +47,7 @@ public struct ProcessIdentity: Sendable, Hashable {
     public var program: String { self.storage.program }
 
     /// The process in the form `program[pid]@host`.
-    package var name: String { "\(self.program)[\(self.pid)]@\(self.host)" }
+    package var name: String { "\(self.program)[\(self.isDetached ? "detached" : String(self.pid))]@\(self.host)" }
 
     /// Compares the random instance numbers.
     public static func == (left: ProcessIdentity, right: ProcessIdentity) -> Bool { left.instance == right.instance }

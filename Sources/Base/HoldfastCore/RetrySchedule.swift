@@ -38,6 +38,9 @@ package struct RetrySchedule: Sendable, Hashable {
         return self.last
     }
 
+    /// Returns twice a pause, or at first the base: without jitter, where the rate of attempts must have a bound.
+    package func pause(doubling last: Duration?) -> Duration { last.map { min($0 * 2, self.cap) } ?? self.base }
+
     /// Starts again with the base.
     ///
     /// Call it after a success.

@@ -7,8 +7,7 @@ extension AsyncCache {
     /// The source does not change. To write the value there too, use ``writeToSource(_:for:options:)``.
     ///
     /// Needs two round trips, and two more if the tier switches to another store meanwhile. Loads of the key in
-    /// progress, in any process, do not replace the value, nor follow it when it has expired, unless they take longer
-    /// than the ``CacheOptions/hardTimeout`` of both the cache and the entry.
+    /// progress, in any process, do not replace the value, nor follow it when it has expired.
     ///
     /// - Parameters:
     ///   - value: The value.
@@ -18,7 +17,8 @@ extension AsyncCache {
     ///   of the tier. In that case the key is removed, as after an error of ``remove(_:)-(Self.Key)``.
     public func set(_ value: Value, for key: Key, options: CacheOptions? = nil) async throws {
         guard let shared = self.shared else { return try self.memory.set(value, for: key, options: options) }
-        try await shared.set(value, for: key, options: options)
+        let options = try self.memory.optionsOfWrite(of: key, given: options)
+        try await shared.set(self.memory.typed.box(value: value), for: self.box(key), options: options)
     }
 
     /// Replaces a value by a new one that is computed from it, or removes it, also when other processes change it at
@@ -29,12 +29,12 @@ extension AsyncCache {
     /// ``writeToSource(_:for:options:)`` does, with the same errors. It never does without that lock, and throws
     /// ``CacheError/Code/conflict`` if it loses it. A cache with a writer but no loader refuses the call.
     ///
-    /// Otherwise it needs two round trips for each attempt, and two more when the old value had tags that the new one does not have.
-    /// Loads of the key in progress, in any process, do not replace the value.
+    /// Otherwise it needs two round trips for each attempt. The new entry keeps the tags of the old one, and its time to live,
+    /// which begins anew, unless the options assign another. Loads of the key in progress, in any process, do not replace the value.
     ///
     /// - Parameters:
     ///   - key: The key.
-    ///   - options: Options of the new entry; `nil` for the cache's options.
+    ///   - options: Options of the new entry.
     ///   - makeValue: Computes the new value from the present fresh value, if there is one; `nil` removes the entry.
     ///     Called again when the entry was changed meanwhile.
     /// - Returns: The new value.
@@ -55,15 +55,18 @@ extension AsyncCache {
             )
         }
         guard let shared = self.shared else { return try self.memory.update(key, options: options, makeValue) }
-        return try await shared.update(key, options: options, makeValue)
+        let options = try self.memory.options(for: key, given: options)
+        return try await shared.update(self.box(key), of: Value.self, options: options) { old in
+            try makeValue(old?.get(as: Value.self)).map(self.memory.typed.box(value:))
+        }?.get(as: Value.self)
     }
 
     /// Removes a key from the cache of all processes.
     ///
     /// To remove it from the source too, use ``removeFromSource(_:)``.
     ///
-    /// Needs one round trip. Loads of the key in progress, in any process, are not stored. In a cache with write-through
-    /// it needs two, and for four times ``CacheConfiguration/loadLease`` each value of the key is fresh for one such lease.
+    /// Needs one round trip, and like every change one more to the bus, unless that is down. Loads of the key in progress, in any
+    /// process, are not stored. In a cache with write-through, for four times ``CacheConfiguration/loadLease`` each value of the key is fresh for one such lease.
     ///
     /// - Parameter key: The key.
     /// - Throws: ``CacheError`` with a code of the tier, or `CancellationError`. The service then repeats the removal
@@ -82,7 +85,7 @@ extension AsyncCache {
     /// - Parameter keys: The keys.
     /// - Throws: As ``remove(_:)-(Self.Key)``.
     public func remove(_ keys: some Sequence<Key>) async throws {
-        if let shared = self.shared { return try await shared.remove(keys) }
+        if let shared = self.shared { return try await shared.remove(keys.map(self.box)) }
         for key in keys { self.memory.remove(key) }
     }
 
@@ -97,7 +100,7 @@ extension AsyncCache {
     ///   stale in this process, and the service removes the key from the tier as soon as it can.
     public func expire(_ key: Key) async throws {
         guard let shared = self.shared else { return self.memory.expire(key) }
-        try await shared.expire(key)
+        try await shared.expire(self.box(key))
     }
 
     /// Invalidates all entries that carry a tag, in all processes.

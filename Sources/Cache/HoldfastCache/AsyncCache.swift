@@ -33,16 +33,20 @@ public struct CacheStorage<Key: Hashable & Sendable, Value: Sendable>: Sendable 
     @usableFromInline
     let memory: Cache<Key, Value>
     /// The loader of a ``LoadingCache``.
-    var loader: KeyLoader<Key, Value>?
+    var loader: BoxedLoader?
 }
 
 extension AsyncCache {
-    /// The memory of this process, which also runs the loads.
+    /// The front whose changes reach only the memory of this process.
     @inlinable
     package var memory: Cache<Key, Value> { self.storage.memory }
 
+    var core: CacheCore { self.memory.core }
+
     /// The entries in the tier; `nil` in a local cache.
-    var shared: SharedEntries<Key, Value>? { SharedEntries(of: self.memory) }
+    var shared: SharedEntries? { SharedEntries(of: self.core) }
+
+    func box(_ key: Key) -> BoxedKey { self.memory.typed.box(key) }
 
     /// The name of the cache, which is also its namespace in a shared tier.
     public var name: String { self.memory.name }
@@ -59,8 +63,8 @@ extension AsyncCache {
 
     /// Returns the value of a key from memory or the tier, and loads it if it is missing.
     ///
-    /// A value in memory needs no round trip. A value in the tier needs one, and one more if it has tags. A load adds
-    /// two on one Redis server, for the lock and the write. On PostgreSQL, the read of a missing key takes its lock.
+    /// A value in memory needs no round trip. A value in the tier needs one, and one more if it has tags. On Redis and
+    /// PostgreSQL the read of a missing key also claims it, so a load adds one, for the write.
     ///
     /// - Parameters:
     ///   - key: The key.
@@ -137,50 +141,18 @@ extension AsyncCache {
     /// - Throws: ``CacheError`` with a code of the tier when it has to be asked and does not answer, or with code
     ///   ``CacheError/Code/invalidArgument`` at the level ``CacheOptions/Consistency/source``, which needs a loader.
     public func get(_ key: Key, consistency: CacheOptions.Consistency) async throws -> Value? {
-        let consistency = consistency == .memory && self.memory.isReadUnderLock ? .confirmed : consistency
-        if let check = PartCheck(self.memory, level: consistency) {
-            await check.dropOutdatedEntries(of: [self.memory.box(key)])
-        }
-        if consistency == .memory, let value = self.memory.cachedAtAnyLevel(key) { return value }
-        let boxed = self.memory.box(key)
-        if consistency == .confirmed, self.memory.isShared { self.memory.observe(key, hash: boxed.hash) }
-        let content = try await self.memory.calls.counting(.read, askedToWait: self.options.hardTimeout) {
-            try await self.content(of: boxed, consistency: consistency)
+        let core = self.core
+        let level = consistency == .memory && core.isReadUnderLock ? .confirmed : consistency
+        if let check = PartCheck(core, level: level) { await check.dropOutdatedEntries(of: [self.box(key)]) }
+        // The memory of a local cache is as new as a confirmed read can be.
+        let isLocal = !core.isShared && !core.isBroadcast
+        let readsMemory = level == .memory || level == .confirmed && isLocal
+        if readsMemory, let value = self.memory.cachedAtAnyLevel(key) { return value }
+        let boxed = self.box(key)
+        if level == .confirmed, core.isShared { self.memory.typed.observe(key, hash: boxed.hash) }
+        let content = try await core.calls.counting(.read, askedToWait: self.options.hardTimeout) {
+            try await core.freshContent(of: boxed, at: readsMemory ? .memory : level)
         }
         return try? content?.get(as: Value.self)
-    }
-
-    /// Returns the fresh content of a key that memory cannot answer for.
-    private func content(of key: BoxedKey, consistency: CacheOptions.Consistency) async throws -> BoxedContent? {
-        switch consistency {
-        case .memory: break
-        // The memory of a local cache is as new as a confirmed read can be.
-        case .confirmed where !self.memory.isShared && !self.memory.isBroadcast:
-            if let value = self.memory.cachedAtAnyLevel(key.unboxed()) { return self.memory.box(value: value) }
-        case .confirmed:
-            let options = self.options.with { $0.consistency = .confirmed }
-            var read = ConsistentRead(of: self.memory, options: options, isUnderLock: self.memory.isReadUnderLock)
-            var known: [BoxedKey: BoxedContent] = [:]
-            try await read.confirm([key], tags: self.memory.tags(of:), into: &known)
-            if let content = known[key] { return content }
-            self.memory.countMiss(of: key)
-            return nil
-        case .source:
-            throw CacheError(.invalidArgument, "a read from the source needs a loader; use value(for:options:loader:)")
-        }
-        if let queued = self.memory.queuedWrite(of: key) { return queued }
-        guard let tierClient = self.memory.tierClient else { return nil }
-        let lookups = try await self.memory.fetch(
-            [key],
-            from: tierClient,
-            options: self.options,
-            level: .memory,
-            tags: self.memory.tags(of:)
-        )
-        switch lookups.first {
-        case .found(let found)? where found.freshness == .fresh: return found.content
-        case .unreadable?: return self.memory.reclaim(key)
-        default: return nil
-        }
     }
 }

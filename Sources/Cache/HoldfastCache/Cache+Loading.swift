@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
-import Synchronization
 
 // Reading through the cache: missing values are loaded.
 extension Cache {
@@ -31,8 +30,8 @@ extension Cache {
     /// - Parameters:
     ///   - key: The key.
     ///   - options: Options of the entry; `nil` for the cache's options. The options of the caller that begins the load
-    ///     apply to the entry. ``CacheOptions/softTimeout``, ``CacheOptions/abandonment`` and, once the load has timed
-    ///     out, ``CacheOptions/hardTimeout`` apply to each caller.
+    ///     apply to the entry. ``CacheOptions/softTimeout``, ``CacheOptions/hardTimeout`` and
+    ///     ``CacheOptions/abandonment`` apply to each caller.
     ///   - loader: Loads the value; throws ``NotFound`` when there is none. The closure can do without its context.
     /// - Returns: The value: a fresh one, or a stale one where the options allow it.
     /// - Throws: The error of the loader; ``NotFound``; ``CacheError`` with code ``CacheError/Code/deadline``,
@@ -45,11 +44,12 @@ extension Cache {
         options: CacheOptions? = nil,
         loader: @escaping Loader
     ) async throws -> Value {
-        let hash = Self.hash(key)
-        if case .hit(let value) = self.fastRead(key, hash: hash, at: options?.consistency, tags: options?.tags) {
+        let hash = BoxedKey.hash(of: key)
+        if case .hit(let value) = self.fastRead(key, hash: hash, at: options?.assignedConsistency, tags: options?.tags)
+        {
             return value
         }
-        return try await self.valueOnSlowPath(for: key, hash: hash, options: options, loader: loader)
+        return try await self.valueOnSlowPath(for: key, hash: hash, options: options, loader: self.typed.box(loader))
     }
 
     /// Reads a key from memory if a consistency level, by default that of the cache, allows it.
@@ -61,34 +61,32 @@ extension Cache {
         at level: CacheOptions.Consistency?,
         tags: Set<String>? = nil,
         of function: FunctionFingerprint? = nil
-    ) -> Shard.FastRead {
-        guard level ?? self.options.consistency == .memory, !(self.hasTier && self.isReadUnderLock) else {
-            self.observe(key, hash: hash)
+    ) -> MemoryShard<Key, Value>.FastRead {
+        guard level ?? self.options.consistency == .memory, !self.isReadUnderLock else {
+            self.typed.observe(key, hash: hash)
             return .slowPath
         }
-        let reader = FastReader(countsMisses: false, function: function, tags: tags)
-        return self.fastRead(key, hash: hash, revalidateBelow: self.generations.revalidateBelow, by: reader)
+        let reader = FastReader(
+            revalidateBelow: self.core.generations.revalidateBelow,
+            countsMisses: false,
+            function: function,
+            tags: tags
+        )
+        return self.fastRead(key, hash: hash, by: reader)
     }
 
-    @usableFromInline
-    func valueOnSlowPath(
-        for key: Key,
-        hash: UInt64,
-        options: CacheOptions?,
-        loader: @escaping Loader
-    ) async throws -> Value {
-        let read = self.read(key, hash: hash, options: options ?? self.options, loader: loader)
-        if options != nil || !read.ownTags.isEmpty { try read.options.validate() }
-        return try await read.content().get(as: Value.self)
-    }
-
-    /// Prepares the read of a key, from where on nothing is generic.
-    func read(_ key: Key, hash: UInt64, options: CacheOptions, loader: @escaping Loader) -> KeyRead {
-        var read = KeyRead(cache: self, key: self.box(key, hash: hash), options: options) { running in
-            [self.box(value: try await loader(LoadContext(running)))]
-        }
-        if !self.keyTags.isEmpty { read.ownTags = self.keyTags(key) }
-        return read
+    /// Boxes a key, from where on nothing is generic.
+    @inlinable
+    @inline(never)
+    func valueOnSlowPath(for key: Key, hash: UInt64, options: CacheOptions?, loader: BoxedLoader) async throws -> Value
+    {
+        try await self.core.content(
+            of: self.typed.box(key, hash: hash),
+            ownTags: self.typed.keyTags.isEmpty ? [] : self.typed.keyTags(key),
+            policy: self.core.policy(for: options),
+            loader: loader
+        )
+        .get(as: Value.self)
     }
 
     /// Returns the value of a key, and loads it if it is missing.
@@ -110,13 +108,15 @@ extension Cache {
         options: CacheOptions? = nil,
         loader: @escaping @Sendable () async throws -> Value
     ) async throws -> Value {
-        let hash = Self.hash(key)
+        let hash = BoxedKey.hash(of: key)
         let required = tags.map { options?.tags.union($0) ?? $0 } ?? options?.tags
-        if case .hit(let value) = self.fastRead(key, hash: hash, at: options?.consistency, tags: required) {
+        if case .hit(let value) = self.fastRead(key, hash: hash, at: options?.assignedConsistency, tags: required) {
             return value
         }
         let options = self.merged(options, tags: tags, timeToLive: timeToLive)
-        return try await self.valueOnSlowPath(for: key, hash: hash, options: options) { _ in try await loader() }
+        let isOptional = self.typed.isOptional
+        let boxed = BoxedLoader.one { _ in BoxedContent(try await loader(), isOptional: isOptional) }
+        return try await self.valueOnSlowPath(for: key, hash: hash, options: options, loader: boxed)
     }
 
     /// Returns the options of a call with its other arguments; `nil` if it has none.
@@ -125,31 +125,21 @@ extension Cache {
         guard tags != nil || timeToLive != nil else { return given }
         return (given ?? self.options).with { options in
             options.tags.formUnion(tags ?? [])
-            options.timeToLive = timeToLive ?? options.timeToLive
+            if let timeToLive { options.timeToLive = timeToLive }
         }
     }
 
     /// Returns the value of a key, with a loader that is told the key.
     @inlinable
     @inline(__always)
-    func value(for key: Key, options: CacheOptions?, using loader: @autoclosure () -> KeyLoader<Key, Value>)
-        async throws
-        -> Value
+    func value(for key: Key, options: CacheOptions?, using loader: @autoclosure () -> BoxedLoader) async throws -> Value
     {
-        let hash = Self.hash(key)
-        if case .hit(let value) = self.fastRead(key, hash: hash, at: options?.consistency, tags: options?.tags) {
+        let hash = BoxedKey.hash(of: key)
+        if case .hit(let value) = self.fastRead(key, hash: hash, at: options?.assignedConsistency, tags: options?.tags)
+        {
             return value
         }
-        return try await self.valueOnSlowPath(for: key, hash: hash, options: options, using: loader())
-    }
-
-    @usableFromInline
-    func valueOnSlowPath(for key: Key, hash: UInt64, options: CacheOptions?, using loader: KeyLoader<Key, Value>)
-        async throws -> Value
-    {
-        try await self.valueOnSlowPath(for: key, hash: hash, options: options) {
-            try await loader.value(of: key, context: $0)
-        }
+        return try await self.valueOnSlowPath(for: key, hash: hash, options: options, loader: loader())
     }
 
     // MARK: - Several keys
@@ -159,84 +149,52 @@ extension Cache {
     func readValues(
         for keys: some Sequence<Key>,
         options: CacheOptions?,
-        loader: KeyLoader<Key, Value>
+        loader: BoxedLoader
     ) async throws -> [Key: Value] {
-        try options?.validate()
+        let policy = try self.core.policy(for: options)
         var values = [Key: Value](minimumCapacity: keys.underestimatedCount)
         var others: Set<Key> = []
-        let level = options?.consistency
+        let level = options?.assignedConsistency
         let tags = options?.tags
         for key in keys {
-            if case .hit(let value) = self.fastRead(key, hash: Self.hash(key), at: level, tags: tags) {
+            if case .hit(let value) = self.fastRead(key, hash: BoxedKey.hash(of: key), at: level, tags: tags) {
                 values.updateValue(value, forKey: key)
             } else {
                 others.insert(key)
             }
         }
         if others.isEmpty {
-            if !loader.takesOneKey { self.batchSurplus.count(hits: values.count) }
+            if !loader.takesOneKey { self.core.batchSurplus.count(hits: values.count) }
             return values
         }
-        try await self.addValues(for: others, to: &values, options: options ?? self.options, loader: loader)
+        let boxed = others.map { self.typed.box($0) }
+        let contents = try await self.core.contents(of: boxed, beside: values.count, policy: policy, loader: loader)
+        for (key, content) in zip(others, contents) where content.hasValue {
+            values.updateValue(try content.get(as: Value.self), forKey: key)
+        }
         return values
     }
+}
 
-    @usableFromInline
-    func addValues(
-        for keys: Set<Key>,
-        to values: inout [Key: Value],
-        options: CacheOptions,
-        loader: KeyLoader<Key, Value>
-    ) async throws {
-        let contents = try await self.readBatch(of: keys, beside: values.count, options: options, loader: loader) {
-            try await $0.contents(of: $1, tags: self.tags(of:))
-        }
-        for (key, content) in contents where content.hasValue {
-            values.updateValue(try content.get(as: Value.self), forKey: key.unboxed())
+// Loaders without their types, which are specialised in the module that gives them.
+extension TypedMemory {
+    @inlinable
+    func box(_ loader: @escaping Cache<Key, Value>.Loader) -> BoxedLoader {
+        .one { [isOptional] in BoxedContent(try await loader(LoadContext($0)), isOptional: isOptional) }
+    }
+
+    @inlinable
+    func box(loaderOfKey loader: @escaping @Sendable (Key, LoadContext<Value>) async throws -> Value) -> BoxedLoader {
+        .one { [isOptional] in BoxedContent(try await loader($0.key.unboxed(), LoadContext($0)), isOptional: isOptional)
         }
     }
 
-    /// Reads or loads keys before they are asked for, which is not observed as their use and stores no absence.
-    ///
-    /// - Returns: For each key, whether it has a value, or its error.
-    /// - Throws: ``CacheError`` with code ``CacheError/Code/notRunning``, or `CancellationError`.
-    func loadAhead(_ keys: Set<Key>, options: CacheOptions, isWarming: Bool, loader: KeyLoader<Key, Value>) async throws
-        -> [Key: Result<Bool, any Error>]
-    {
-        // Whatever later reads ask for, a value that is there needs no load, and a stale one is of no use.
-        let options = options.with {
-            $0.consistency = .memory
-            $0.softTimeout = nil
+    @inlinable
+    func box(loaderOfBatches loader: @escaping Cache<Key, Value>.BatchLoader) -> BoxedLoader {
+        .batch { [isOptional] running in
+            let keys = running.keys.map { $0.unboxed(as: Key.self) }
+            let values = try await loader(keys, LoadContext(running))
+            return keys.map { key in values[key].map { BoxedContent($0, isOptional: isOptional) } ?? .notFound }
         }
-        return try await self.readBatch(of: keys, beside: 0, options: options, loader: loader) { read, keys in
-            read.isPrefetch = true
-            read.isWarming = isWarming
-            let contents = try await read.contents(of: keys, tags: self.tags(of:))
-            var results: [Key: Result<Bool, any Error>] = [:]
-            for (key, content) in contents { results[key.unboxed()] = .success(content.hasValue) }
-            for (key, error) in read.failures { results[key.unboxed()] = .failure(error) }
-            return results
-        }
-    }
-
-    /// Prepares the read of keys beside the hits of a call, runs it, and counts which calls of the loader it has spared.
-    private func readBatch<Answer>(
-        of keys: Set<Key>,
-        beside hits: Int,
-        options: CacheOptions,
-        loader: KeyLoader<Key, Value>,
-        run: (inout BatchRead, [BoxedKey]) async throws -> Answer
-    ) async throws -> Answer {
-        let loaded = Atomic(0)
-        defer {
-            let loaded = loaded.load(ordering: .relaxed)
-            if !loader.takesOneKey { self.batchSurplus.count(hits: hits, others: keys.count, loaded: loaded) }
-        }
-        var read = BatchRead(cache: self, options: options) { running in
-            loaded.add(running.loads.count, ordering: .relaxed)
-            return try await loader.contents(of: running, in: self)
-        }
-        read.takesOneKey = loader.takesOneKey
-        return try await run(&read, keys.map { self.box($0) })
     }
 }

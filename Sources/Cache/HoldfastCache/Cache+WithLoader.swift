@@ -5,38 +5,40 @@ extension Cache {
     ///
     /// - Parameter loader: Loads the value of a key; throws ``NotFound`` when there is none.
     /// - Returns: This cache with its loader.
+    @inlinable
     public func withLoader(_ loader: @escaping @Sendable (Key) async throws -> Value) -> LoadingCache<Key, Value> {
-        LoadingCache(self, loader: .one { key, _ in try await loader(key) })
+        LoadingCache(self, loader: self.typed.box(loaderOfKey: { key, _ in try await loader(key) }))
     }
 
     /// Gives the cache a loader of one key that may set how its value is cached.
     ///
     /// - Parameter loader: Loads the value of a key; throws ``NotFound`` when there is none.
     /// - Returns: This cache with its loader.
+    @inlinable
     public func withLoader(_ loader: @escaping @Sendable (Key, LoadContext<Value>) async throws -> Value)
         -> LoadingCache<Key, Value>
     {
-        self.noteLoaderWithTags()
-        return LoadingCache(self, loader: .one(loader))
+        LoadingCache(self, loader: self.typed.box(loaderOfKey: loader), setsTags: true)
     }
 
     /// Gives the cache a loader of several keys, so that reads need none.
     ///
     /// - Parameter loader: Loads the missing values of a read. Keys that are missing in the result have no value.
     /// - Returns: This cache with its loader.
+    @inlinable
     public func withBatchLoader(_ loader: @escaping @Sendable ([Key]) async throws -> [Key: Value])
         -> LoadingCache<Key, Value>
     {
-        LoadingCache(self, loader: .batch { keys, _ in try await loader(keys) })
+        LoadingCache(self, loader: self.typed.box(loaderOfBatches: { keys, _ in try await loader(keys) }))
     }
 
     /// Gives the cache a loader of several keys that may set how each value is cached.
     ///
     /// - Parameter loader: Loads the missing values of a read; see ``LoadContext/set(timeToLive:tags:for:)``.
     /// - Returns: This cache with its loader.
+    @inlinable
     public func withBatchLoader(_ loader: @escaping BatchLoader) -> LoadingCache<Key, Value> {
-        self.noteLoaderWithTags()
-        return LoadingCache(self, loader: .batch(loader))
+        LoadingCache(self, loader: self.typed.box(loaderOfBatches: loader), setsTags: true)
     }
 }
 
@@ -45,6 +47,7 @@ extension AsyncCache {
     ///
     /// - Parameter loader: Loads the value of a key; throws ``NotFound`` when there is none.
     /// - Returns: This cache with its loader.
+    @inlinable
     public func withLoader(_ loader: @escaping @Sendable (Key) async throws -> Value) -> LoadingCache<Key, Value> {
         self.memory.withLoader(loader)
     }
@@ -53,6 +56,7 @@ extension AsyncCache {
     ///
     /// - Parameter loader: Loads the value of a key; throws ``NotFound`` when there is none.
     /// - Returns: This cache with its loader.
+    @inlinable
     public func withLoader(_ loader: @escaping @Sendable (Key, LoadContext<Value>) async throws -> Value)
         -> LoadingCache<Key, Value>
     {
@@ -63,6 +67,7 @@ extension AsyncCache {
     ///
     /// - Parameter loader: Loads the missing values of a read. Keys that are missing in the result have no value.
     /// - Returns: This cache with its loader.
+    @inlinable
     public func withBatchLoader(_ loader: @escaping @Sendable ([Key]) async throws -> [Key: Value])
         -> LoadingCache<Key, Value>
     {
@@ -73,6 +78,7 @@ extension AsyncCache {
     ///
     /// - Parameter loader: Loads the missing values of a read; see ``LoadContext/set(timeToLive:tags:for:)``.
     /// - Returns: This cache with its loader.
+    @inlinable
     public func withBatchLoader(_ loader: @escaping Cache<Key, Value>.BatchLoader) -> LoadingCache<Key, Value> {
         self.memory.withBatchLoader(loader)
     }

@@ -12,8 +12,9 @@ import HoldfastSystem
 public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// The capacity of the memory.
     ///
-    /// 10,000 entries by default.
-    public var capacity = CacheCapacity.entries(10_000)
+    /// By default 10,000 entries or about 256 MiB, whichever is less: an entry counts once for each 26 KB that it takes.
+    public var capacity = CacheCapacity.entries(10_000) { didSet { self.hasDefaultCapacity = false } }
+    private(set) var hasDefaultCapacity = true
     /// The weight of an entry, 0 or more.
     ///
     /// Entries of weight 0 are never evicted. With a capacity in bytes it is optional, returns the bytes that the key and
@@ -78,10 +79,10 @@ public struct CacheConfiguration<Key: Hashable & Sendable, Value: Sendable>: Sen
     public var packsValues = true
     /// The version of the type of the values, stored with each of them.
     ///
-    /// 0 by default. Raise it when older values must not be used any more: they count as a miss. Older changes stay in
-    /// the journal of ``writing``; see ``CacheWriting/convertingJournal(with:)``.
+    /// 0 by default. Raise it when a property keeps its name and changes its meaning; the cache notices other changes of
+    /// the type itself. Older values count as a miss, and older changes stay in the journal of ``writing``; see ``CacheWriting/convertingJournal(with:)``.
     public var schemaVersion: UInt32 = 0
-    /// Other schema versions whose values are used, in the shared tier and in the journal.
+    /// Other schema versions whose values are used, in the shared tier and in the journal, whatever properties they had.
     public var readableSchemaVersions: Set<UInt32> = []
     /// Throws an error for a value that must not be used.
     ///

@@ -56,6 +56,9 @@ public struct CacheServiceConfiguration: Sendable {
     /// It limits the effect of a lost message that nobody can notice, such as that of a process that was killed. On Redis
     /// and PostgreSQL, the versions of up to 100,000 entries of each cache are compared in the background. For any other
     /// entry, the next use costs one read of the tier, or a load if the tier does not have it.
+    ///
+    /// Without a bus, and while it is down, the first use of an entry after each ``sweepInterval`` reads the tier. Without
+    /// a bus, `nil` turns that off too.
     public var revalidationInterval: Duration? = .seconds(60)
     /// How often an observer gets a report, rounded up to ``sweepInterval``.
     ///

@@ -30,7 +30,11 @@ final class KeyTags<Key: Sendable>: Sendable {
         self.hasRules.store(true, ordering: .relaxed)
     }
 
+    /// Makes calls that store a value ask for its tags, because the cache follows tables.
+    func noteFollowedTables() { self.hasRules.store(true, ordering: .relaxed) }
+
     /// Returns the tags of a key; call it without a lock, because the rules are code of the user.
+    @usableFromInline
     func callAsFunction(_ key: @autoclosure () -> Key) -> Set<String> {
         guard !self.isEmpty else { return [] }
         let key = key()
@@ -39,15 +43,13 @@ final class KeyTags<Key: Sendable>: Sendable {
 }
 
 extension Cache {
-    func tags(of key: BoxedKey) -> Set<String> { self.keyTags(key.unboxed()) }
-
     /// Returns the options of an entry that a call stores, with the tags of its key.
     ///
     /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument``.
     @usableFromInline
     func options(for key: Key, given: CacheOptions?) throws(CacheError) -> CacheOptions {
-        var options = given ?? self.options
-        if !self.keyTags.isEmpty { options.tags.formUnion(self.keyTags(key)) }
+        var options = given.map(self.options.overridden) ?? self.options
+        if !self.typed.keyTags.isEmpty { options.tags.formUnion(self.typed.keyTags(key)) }
         try options.validate()
         return options
     }
@@ -60,22 +62,20 @@ extension Cache {
     @usableFromInline
     func optionsOfWrite(of key: Key, given: CacheOptions?) throws(CacheError) -> CacheOptions {
         var options = try self.options(for: key, given: given)
-        guard self.keyTags.areSetByLoaders, given.map(self.requiredTags(of:))?.isEmpty ?? true else { return options }
-        if options.tags.count >= CacheLimits.maximumTags { options.tags = [] }
-        options.tags.insert(CacheLimits.anyTag)
+        if self.typed.keyTags.areSetByLoaders, given?.tags.isSubset(of: self.options.tags) ?? true {
+            options.tags = options.tags.union([CacheLimits.anyTag]).withinLimit
+        }
+        options.tags = self.core.followed.completing(options.tags)
         return options
-    }
-
-    func noteLoaderWithTags() {
-        if !self.keyTags.areSetByLoaders { self.keyTags.hasLoaderWithTags.store(true, ordering: .relaxed) }
     }
 }
 
-extension ErasedCache {
-    /// The tags that a read asks for beyond those of the cache; it takes no entry that lacks one of them.
-    func requiredTags(of options: CacheOptions) -> Set<String> {
-        options.tags.isEmpty ? [] : options.tags.subtracting(self.options.tags)
-    }
+extension Set<String> {
+    /// The tags of an entry; the tag that stands for all others replaces too many.
+    var withinLimit: Set<String> { self.count <= CacheLimits.maximumTags ? self : self.asAnyTag }
+
+    /// The tag that stands for all others, and that of an entry which must not be shared.
+    var asAnyTag: Set<String> { self.intersection([CacheLimits.localTag]).union([CacheLimits.anyTag]) }
 }
 
 extension [String] {
@@ -84,12 +84,14 @@ extension [String] {
 }
 
 extension TierClient {
-    /// Returns what a read finds that requires tags: an entry that lacks one of them counts as none.
+    /// Returns what a read finds: an entry counts as none if it lacks a required tag, or misses tables of the cache.
     ///
     /// The entries of a program in another language never have tags, so they count as they are.
-    func lookup(_ lookup: Lookup, requiring tags: Set<String>) -> Lookup {
-        guard !tags.isEmpty, case .found(let value) = lookup, !value.metadata.tags.cover(tags) else { return lookup }
-        let mayBeForeign = value.metadata.tags.isEmpty && self.tier.traits.servers.contains(where: \.hasForeignKeys)
+    func lookup(_ lookup: Finding, requiring tags: Set<String>) -> Finding {
+        guard case .found(let value) = lookup,
+            !value.metadata.tags.cover(tags) || !self.followed.lacking(in: value.metadata.tags).isEmpty
+        else { return lookup }
+        let mayBeForeign = value.metadata.tags.isEmpty && self.hasForeignKeys
         return mayBeForeign ? lookup : .nothing(value.keyState)
     }
 }

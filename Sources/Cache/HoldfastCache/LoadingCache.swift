@@ -15,9 +15,11 @@ public final class LoadingCache<Key: Hashable & Sendable, Value: Sendable>: Asyn
     @_documentation(visibility: internal)
     public let storage: CacheStorage<Key, Value>
     @usableFromInline
-    let loader: KeyLoader<Key, Value>
+    let loader: BoxedLoader
 
-    init(_ memory: Cache<Key, Value>, loader: KeyLoader<Key, Value>) {
+    @usableFromInline
+    init(_ memory: Cache<Key, Value>, loader: BoxedLoader, setsTags: Bool = false) {
+        if setsTags { memory.typed.noteLoaderWithTags() }
         self.loader = loader
         self.storage = CacheStorage(memory: memory, loader: self.loader)
     }
@@ -40,8 +42,8 @@ public final class LoadingCache<Key: Hashable & Sendable, Value: Sendable>: Asyn
     /// A shared cache reads the tier once for all keys. A loader of batches then gets the keys that nobody else is loading,
     /// and a loader of one key gets them eight at a time. Each key still has a load of its own, which other callers join.
     ///
-    /// One ``CacheOptions/softTimeout`` and one ``CacheOptions/hardTimeout`` cover the call. Values that were loaded before
-    /// a timeout stay in the cache.
+    /// One ``CacheOptions/softTimeout`` and one ``CacheOptions/hardTimeout`` cover the call. They end only its wait: a load
+    /// that has begun has a `hardTimeout` of its own, and its value is stored.
     ///
     /// - Parameters:
     ///   - keys: The keys, in any order and any number.

@@ -44,8 +44,7 @@ import HoldfastSystem
 ///
 /// **Late loads.** A removed key leaves a record in the tier for 61 minutes, about 70 bytes in Redis, so that no late
 /// load brings the value back. An entry of `set` or `update` keeps its key for `hardTimeout` + 30 s, even if it expires
-/// sooner. A load that takes longer can store an older value once that entry has expired, so give the cache the longest
-/// `hardTimeout` of any of its loads.
+/// sooner. The value of a load that takes longer than the `hardTimeout` of its cache is therefore not shared.
 ///
 /// **Write-behind.** A change in a write-behind queue is treated as the value of the source, even after a `set`.
 public final class SharedCache<Key: CacheKey, Value: Sendable>: AsyncCache {
@@ -67,13 +66,24 @@ extension CacheService {
     ///   - configure: Changes the default configuration.
     /// - Returns: The cache.
     /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument`` when the service has no tier, the name is
-    ///   in use, or a setting is out of range.
+    ///   in use, a setting is out of range, or the values are or contain objects that can change.
+    @inlinable
     public func sharedCache<Key: CacheKey, Value: Sendable>(
         _ name: String,
         of value: Value.Type = Value.self,
         keyedBy key: Key.Type = Key.self,
         codec: some CacheCodec<Value>,
         configure: (inout CacheConfiguration<Key, Value>) -> Void = { _ in }
+    ) throws(CacheError) -> SharedCache<Key, Value> {
+        try self.makeSharedCache(name, codec: codec, makeAccessor: { $0.accessor }, configure: configure)
+    }
+
+    @usableFromInline
+    func makeSharedCache<Key: CacheKey, Value>(
+        _ name: String,
+        codec: some CacheCodec<Value>,
+        makeAccessor: TypedMemory<Key, Value>.MakeAccessor,
+        configure: (inout CacheConfiguration<Key, Value>) -> Void
     ) throws(CacheError) -> SharedCache<Key, Value> {
         guard let tier = self.tier else {
             throw CacheError(
@@ -83,6 +93,13 @@ extension CacheService {
             )
         }
         guard codec.id > 0 else { throw CacheError(.invalidArgument, "a codec's id must be 1 to 255") }
+        if let type = ValueShape(of: codec).mutableClass {
+            throw CacheError(
+                .invalidArgument,
+                "all readers of \(name) in a process would share one \(type), and see each other's changes of it; "
+                    + "cache a structure, or a class whose properties are all `let`"
+            )
+        }
         var configuration = CacheConfiguration<Key, Value>()
         configuration.guardsLoadsWithLocks = self.configuration.guardsLoadsWithLocks
         configure(&configuration)
@@ -95,9 +112,15 @@ extension CacheService {
         }
         try Self.check(name)
         let tierClient = try TierClient(name, configuration: configuration, codec: codec, tier: tier, service: self)
-        let memory = Cache(name: name, configuration: configuration, service: self, tierClient: tierClient)
+        let memory = Cache(
+            name: name,
+            configuration: configuration,
+            sharing: .init(tierClient: tierClient),
+            service: self,
+            makeAccessor: makeAccessor
+        )
         // The versions in memory are those of the former names.
-        tierClient.names?.watchSecret { [generations = memory.generations] in generations.requireRevalidation() }
+        tierClient.names?.watchSecret { [generations = memory.core.generations] in generations.requireRevalidation() }
         let shared = SharedCache(memory)
         _ = try self.add(memory) { try await shared.remove($0) }
         return shared
@@ -112,6 +135,7 @@ extension CacheService {
     ///   - configure: Changes the default configuration.
     /// - Returns: The cache.
     /// - Throws: As ``sharedCache(_:of:keyedBy:codec:configure:)``.
+    @inlinable
     public func sharedCache<Key: CacheKey, Value: Codable & Sendable>(
         _ name: String,
         of value: Value.Type = Value.self,

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastCore
 import HoldfastSQLiteClient
+import HoldfastTiers
 import Synchronization
 
 /// The database of a cache directory, as one queue of transactions.
@@ -207,7 +207,13 @@ private final class CacheConnection: Sendable {
             let path = try Self.preparing.withLock { _ in try self.path.prepared() }
             let (clock, volumeSize) = (try BootClock(of: self.host), files.volumeSize)
             self.volumeSize.store(volumeSize, ordering: .relaxed)
-            let database = try CacheSchema.open(path, clock: clock, busyTimeout: self.busyTimeout, room: volumeSize)
+            let database = try CacheSchema.open(
+                path,
+                origin: files.origin,
+                clock: clock,
+                busyTimeout: self.busyTimeout,
+                room: volumeSize
+            )
             let open = Open(files: .init(files.identities), database: database, clock: clock, checked: clock.now)
             self.open.withLock { $0 = open }
             return open

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastCore
 import HoldfastSQLiteClient
 import HoldfastSystem
+import HoldfastTiers
 
 /// The tables of a cache directory.
 ///
@@ -12,6 +12,7 @@ import HoldfastSystem
 ///   tombstone. The value is in `payload`, or in the file `file`.
 /// - `marks`: the generations of invalidations; see ``GenerationKind``.
 /// - `messages`: the last messages of the bus.
+/// - `origin`: one row with the ``DatabaseFiles/origin`` of the file; version 0.7 neither has nor needs it.
 enum CacheSchema {
     /// The version of the tables, which must be raised with every change that older programs cannot read.
     static let version: Int64 = 1
@@ -26,12 +27,15 @@ enum CacheSchema {
     ///
     /// - Parameters:
     ///   - path: The file, which must exist.
+    ///   - origin: What tells the file from a copy, whose entries end because it lacks the removals since.
     ///   - clock: The clock of the present boot.
     ///   - busyTimeout: The limit for waiting until other processes unlock the file.
     ///   - room: The size of the file system, of which the log takes about a sixteenth at most.
     /// - Returns: The open database.
     /// - Throws: `CacheError` if the file is not a cache, or an error of the database.
-    static func open(_ path: String, clock: BootClock, busyTimeout: BusyTimeout, room: Int64) throws -> SQLiteDatabase {
+    static func open(_ path: String, origin: String, clock: BootClock, busyTimeout: BusyTimeout, room: Int64) throws
+        -> SQLiteDatabase
+    {
         let database = try SQLiteDatabase(path: path, busyTimeout: busyTimeout)
         let isNew = try database.integer("SELECT count(*) FROM sqlite_master") == 0
         if try !isNew && database.integer("PRAGMA application_id") != Self.applicationID {
@@ -59,6 +63,7 @@ enum CacheSchema {
                 try database.run("PRAGMA application_id=\(Self.applicationID)")
                 try database.run("PRAGMA user_version=\(Self.version)")
             }
+            try Self.endEntriesOfCopy(in: database, origin: origin)
             guard try database.text("SELECT boot FROM meta") != clock.bootID else { return }
             for table in ["entries", "marks", "messages"] { try database.run("DELETE FROM \(table)") }
             // Versions and generations grow, whatever was lost: they are higher than the time at which they are given.
@@ -68,6 +73,17 @@ enum CacheSchema {
             )
         }
         return database
+    }
+
+    /// Ends all entries if the file was another one before; their versions stay, because other processes may be loading.
+    private static func endEntriesOfCopy(in database: SQLiteDatabase, origin: String) throws {
+        try database.run("CREATE TABLE IF NOT EXISTS origin (id INTEGER PRIMARY KEY, file TEXT NOT NULL) STRICT")
+        let stored = try database.text("SELECT file FROM origin")
+        guard stored != origin else { return }
+        try database.run("REPLACE INTO origin VALUES (1, ?)", binding: [origin])
+        guard stored != nil else { return }
+        try database.run("UPDATE entries SET ends = 0")
+        try database.run("UPDATE meta SET last = max(last, ?)", binding: [WallClock.microseconds])
     }
 
     private static let tables = """

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastCore
 import HoldfastSQLiteClient
+import HoldfastTiers
 
 /// The kinds of generations in the table `marks`.
 enum GenerationKind: Int64 {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastCore
 import HoldfastSQLiteClient
+import HoldfastTiers
 
 /// The rules of a tier on the tables of a cache directory, in one transaction.
 struct CacheTransaction {

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastCore
 import HoldfastSQLiteClient
 import HoldfastSystem
+import HoldfastTiers
 import Synchronization
 
 /// The three files of a cache database: `cache.db`, its write-ahead log, and the index of the log.
@@ -48,6 +48,25 @@ struct DatabaseFiles {
             log: StorePath.identity(of: self.log),
             index: StorePath.identity(of: self.index)
         )
+    }
+
+    /// What tells the database from a restored copy: its inode, and when the empty file `cache.id` last changed.
+    ///
+    /// A restore can get the same inode, and set each time of a file but that one. The empty file is created if it is missing.
+    var origin: String {
+        let witness = self.directory + "cache.id"
+        let descriptor = open(witness, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+        if descriptor >= 0 { close(descriptor) }
+        var database = stat()
+        var empty = stat()
+        _ = lstat(self.path, &database)
+        _ = lstat(witness, &empty)
+        #if canImport(Darwin)
+        let changed = empty.st_ctimespec
+        #else
+        let changed = empty.st_ctim
+        #endif
+        return "\(database.st_ino) \(changed.tv_sec) \(changed.tv_nsec)"
     }
 
     /// The size of the file system in bytes; `Int64.max` if it is unknown.

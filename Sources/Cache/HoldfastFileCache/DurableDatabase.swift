@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Dispatch
-import HoldfastCache
 import HoldfastCore
 import HoldfastSQLiteClient
 import HoldfastSystem
+import HoldfastTiers
 import Synchronization
 
 /// The file `durable.db` beside `cache.db`, which a reboot or a full disk does not empty.

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
 public import HoldfastCore
 package import HoldfastSQLiteClient
+public import HoldfastTiers
 import Synchronization
 
 /// A bus for all processes of a machine, in the directory of a ``FileCacheTier``.

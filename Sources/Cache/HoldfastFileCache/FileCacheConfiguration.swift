@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
+public import HoldfastTiers
 
 /// The settings of a ``FileCacheTier``.
 public struct FileCacheConfiguration: Sendable, Hashable {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastCore
 import HoldfastSQLiteClient
+import HoldfastTiers
 
 /// The cause of an error when the file system has no room.
 struct DiskFull: Error {}

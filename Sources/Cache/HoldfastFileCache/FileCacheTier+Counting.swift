@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastCache
 import HoldfastSQLiteClient
+package import HoldfastTiers
 
 extension FileCacheTier: CountingTier {
     /// Counts all entries, tombstones and generations in one page.

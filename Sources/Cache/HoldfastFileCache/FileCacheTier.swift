@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
 import HoldfastCore
 package import HoldfastSQLiteClient
+public import HoldfastTiers
 import Synchronization
 
 /// A cache tier in a directory, which all processes of a machine share.

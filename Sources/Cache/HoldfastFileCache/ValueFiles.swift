@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Dispatch
-import HoldfastCache
 import HoldfastCore
 import HoldfastSQLiteClient
 import HoldfastSystem
+import HoldfastTiers
 
 /// The large values of a cache, each in a file with a random name.
 ///

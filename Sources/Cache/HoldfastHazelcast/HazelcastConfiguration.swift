@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastCache
 package import HoldfastConnection
 import HoldfastCore
 import HoldfastSystem
+package import HoldfastTiers
 package import NIOCore
 
 /// The addresses of members of a Hazelcast cluster, and the options of a connection.

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastConnection
 import HoldfastCore
 import HoldfastKeyValue
 import HoldfastRequestClient
+import HoldfastTiers
 
 /// A map of Hazelcast with strings as keys and byte arrays as values.
 ///

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
 package import HoldfastKeyValue
+public import HoldfastTiers
 
 /// An experimental cache tier in a map of Hazelcast 4 or 5.
 ///

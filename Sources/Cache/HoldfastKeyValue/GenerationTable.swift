@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastCache
 import HoldfastCore
+package import HoldfastTiers
 
 /// The invalidation generations of a namespace, all in one item, so that either all of them are known or none.
 ///

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastCache
-import Synchronization
+import HoldfastCore
+package import HoldfastTiers
 
 /// The arguments of one call of `CacheTier.invalidate`.
 package struct Invalidation: Sendable {
@@ -16,23 +16,11 @@ package struct Invalidation: Sendable {
 
 /// Combines the concurrent invalidations of a namespace into one write of its generation table.
 ///
-/// All of them replace the same item, so of separate writes only one would succeed in each round. A caller that finds no
-/// write in flight writes at once. Others queue, and the first of them then writes for all. Each caller waits for the
-/// write with its invalidation, so nothing is sent for a call that has ended.
+/// All of them replace the same item, so of separate writes only one would succeed in each round. Each caller waits for
+/// the write with its invalidation, so nothing is sent for a call that has ended.
 package final class InvalidationBatcher: Sendable {
-    private enum Turn {
-        case ended(Result<[UInt64], any Error>)
-        /// The caller has to write its invalidations, with those of these others.
-        case leads([Waiter])
-    }
-
-    private struct Waiter {
-        let invalidations: [Invalidation]
-        let caller: CheckedContinuation<Turn, Never>
-    }
-
-    /// The waiters of each namespace that has a write in flight.
-    private let queues = Mutex<[[UInt8]: [Waiter]]>([:])
+    /// Each namespace is a lane.
+    private let writes = GroupCommit<[UInt8], [Invalidation], Result<[UInt64], any Error>>()
 
     package init() {}
 
@@ -58,60 +46,32 @@ package final class InvalidationBatcher: Sendable {
         in namespace: String,
         write: ([Invalidation]) async throws -> [UInt64]
     ) async throws -> [UInt64] {
-        let name = Array(namespace.utf8)
-        let others: [Waiter]
-        switch await self.turn(of: invalidations, in: name) {
-        case .ended(let result): return try result.get()
-        case .leads(let waiters): others = waiters
+        let lane = Array(namespace.utf8)
+        if let reply = await self.writes.join(lane, with: invalidations) { return try reply.get() }
+        var room = CacheLimits.maximumBatch - invalidations.count
+        let followers = self.writes.takeFollowers(of: lane) { job in
+            defer { room -= job.count }
+            return room > 0
         }
         do {
-            let generations = try await write(invalidations + others.flatMap(\.invalidations))
-            self.passOn(in: name)
-            var rest = generations.dropFirst(invalidations.count)
-            for other in others {
-                other.caller.resume(returning: .ended(.success(Array(rest.prefix(other.invalidations.count)))))
-                rest = rest.dropFirst(other.invalidations.count)
+            var generations = try await write(invalidations + followers.flatMap(\.job))[...]
+            self.writes.passOn(lane)
+            func take(_ count: Int) -> [UInt64] {
+                defer { generations = generations.dropFirst(count) }
+                return Array(generations.prefix(count))
             }
-            return Array(generations.prefix(invalidations.count))
-        } catch let error as CancellationError {
-            // The others were not cancelled.
-            self.queues.withLock { $0[name] = others + ($0[name] ?? []) }
-            self.passOn(in: name)
-            throw error
+            let own = take(invalidations.count)
+            for follower in followers { follower.finish(with: .success(take(follower.job.count))) }
+            return own
         } catch {
-            // All that wait fail too, so that none waits for several timeouts.
-            let waiting = self.queues.withLock { $0.removeValue(forKey: name) ?? [] }
-            for other in others + waiting { other.caller.resume(returning: .ended(.failure(error))) }
+            self.writes.putBack(followers, into: lane)
+            // The others were not cancelled.
+            if error is CancellationError {
+                self.writes.passOn(lane)
+            } else {
+                self.writes.fail(lane, with: .failure(error))
+            }
             throw error
         }
-    }
-
-    private func turn(of invalidations: [Invalidation], in name: [UInt8]) async -> Turn {
-        await withCheckedContinuation { caller in
-            let leads = self.queues.withLock { queues in
-                guard queues[name] != nil else {
-                    queues[name] = []
-                    return true
-                }
-                queues[name]?.append(Waiter(invalidations: invalidations, caller: caller))
-                return false
-            }
-            if leads { caller.resume(returning: .leads([])) }
-        }
-    }
-
-    /// Lets the next waiter write.
-    private func passOn(in name: [UInt8]) {
-        let next = self.queues.withLock { queues in
-            let queue = queues.removeValue(forKey: name) ?? []
-            var room = CacheLimits.maximumBatch
-            let next = queue.prefix { waiter in
-                defer { room -= waiter.invalidations.count }
-                return room > 0
-            }
-            if !queue.isEmpty { queues[name] = Array(queue.dropFirst(next.count)) }
-            return Array(next)
-        }
-        next.first?.caller.resume(returning: .leads(Array(next.dropFirst())))
     }
 }

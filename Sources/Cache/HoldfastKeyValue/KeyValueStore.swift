@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 package import HoldfastCore
+import HoldfastTiers
 
 /// A server that stores bytes by name, and replaces them on the condition that they have not changed.
 ///
@@ -16,6 +16,8 @@ package protocol KeyValueStore: Sendable {
 
     /// How often ``get(_:)`` has found that the server came back with older data, so that removals may be missing.
     var rollbacks: Int { get }
+    /// When any process last found that the server may have come back with older data, in µs; 0 if none has.
+    var restoredAt: UInt64 { get }
 
     /// The server, if it archives tags itself.
     var tagArchive: (any TagArchive)? { get }
@@ -65,6 +67,8 @@ extension KeyValueStore {
 
     /// The store cannot tell.
     package var rollbacks: Int { 0 }
+    /// The store cannot tell.
+    package var restoredAt: UInt64 { 0 }
 
     /// The store cannot tell.
     package func keptSince() async throws -> Duration { .zero }

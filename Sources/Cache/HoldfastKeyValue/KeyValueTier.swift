@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastCache
+package import HoldfastTiers
 
 /// The operations of a `CacheTier` on a server that can only compare and swap.
 ///

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
+import HoldfastTiers
 import Synchronization
 
 /// What the last reads have found, so that the write of a load or of its lock needs no read of its own.

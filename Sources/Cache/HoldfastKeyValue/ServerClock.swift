@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 package import HoldfastCore
+import HoldfastTiers
 import Synchronization
 
 /// The time on the clock of a server, as far as a client can know it, in microseconds since 1970.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastCore
+import HoldfastTiers
 import Synchronization
 
 /// The generations of all namespaces in a key-value store.
@@ -85,7 +85,8 @@ final class StoredGenerations: Sendable {
             let before = self.known.withLock { $0[name] }
             var items = try await (get ?? self.store.get)(names + [name])
             let item = items.removeLast()
-            let record = Record(item.value)
+            let restoredAt = self.store.restoredAt
+            let record = Record(item.value).flatMap { $0.table.epoch >= restoredAt ? $0 : nil }
             let rollbacks = self.store.rollbacks
             let isCovered = rollbacks <= self.covered.withLock { $0[name] ?? 0 }
             if let record, isCovered, record.table.includes(before) {
@@ -97,7 +98,8 @@ final class StoredGenerations: Sendable {
                     wasKnown: record.table.current == before?.current
                 )
             }
-            var table = record?.table ?? GenerationTable(epoch: now.earliest, isFirst: item.revision == nil)
+            var table =
+                record?.table ?? GenerationTable(epoch: max(now.earliest, restoredAt), isFirst: item.revision == nil)
             if before != nil || !isCovered { table.invalidateAll(above: before?.current ?? 0) }
             if try await self.replace(item, with: table, at: now), !isCovered {
                 self.covered.withLock { $0[name] = rollbacks }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
+import HoldfastTiers
 
 /// A server that keeps the tags which leave a generation table, one by one and atomically with the swap of the table.
 ///

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
+import HoldfastTiers
 
 /// Converts errors of the Memcached client to errors of a cache.
 enum CacheFailure {

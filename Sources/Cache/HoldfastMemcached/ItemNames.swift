@@ -6,7 +6,7 @@ import HoldfastSystem
 /// The keys of one namespace on the servers.
 ///
 /// An entry is stored at `<prefix><namespace>:<key>`, and the generation table of the namespace at
-/// `<prefix><namespace>%m`. Bytes that a key of Memcached cannot have, `%`, and `:` in a namespace are written as `%`
+/// `<prefix><namespace>%m`; `<prefix><namespace>%s` has the share of each server. Bytes that a key of Memcached cannot have, `%`, and `:` in a namespace are written as `%`
 /// and two hexadecimal digits.
 ///
 /// A name that is too long ends in `%h` and the SHA-256 of the whole name. The item then contains the key as well, and
@@ -26,6 +26,8 @@ struct ItemNames: Sendable {
     let start: String
     /// The key of the generation table.
     let table: String
+    /// The key of the item that each server has for its share of the entries.
+    var share: String { self.table.dropLast() + "s" }
 
     init(prefix: String, namespace: String) {
         var name = Self.escaped(namespace, besides: UInt8(ascii: ":"))

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
+import HoldfastTiers
 
 /// Calls of one server, whose failure is no outage of the others.
 extension MemcachedTier {

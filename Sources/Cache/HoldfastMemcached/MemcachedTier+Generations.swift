@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
 import HoldfastCore
 import HoldfastKeyValue
+public import HoldfastTiers
 import NIOCore
 import Synchronization
 
@@ -47,13 +47,14 @@ extension MemcachedTier {
         keepFor: Duration
     ) async throws -> UInt64 {
         try CacheLimits.check(scope, in: namespace)
+        try await self.checkServerList(for: namespace)
         return try await self.invalidations.add(Invalidation(scope, keepFor: keepFor), in: namespace) { batch in
             try await self.add(batch, in: namespace)
         }
     }
 
     /// Adds invalidations with one write of the table, and returns their generations.
-    private func add(_ batch: [Invalidation], in namespace: String) async throws -> [UInt64] {
+    func add(_ batch: [Invalidation], in namespace: String) async throws -> [UInt64] {
         let names = self.names(namespace)
         var known = self.cachedGenerations(of: namespace)
         return try await untilSwapped(on: self.clock) { () -> [UInt64]? in

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
 import HoldfastCore
 import HoldfastKeyValue
 import HoldfastSystem
+public import HoldfastTiers
 import NIOCore
 import Synchronization
 

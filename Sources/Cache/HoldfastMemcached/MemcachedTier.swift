@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
+import Holdfast
 import HoldfastCore
 import HoldfastKeyValue
+public import HoldfastTiers
 import Synchronization
 
 /// A cache tier that stores entries in Memcached, on one server or several.
@@ -22,8 +23,8 @@ import Synchronization
 /// If nothing is at a key, and this process does not remember a read there, a conditional write is accepted only by a
 /// server that has never evicted an item.
 ///
-/// **Several servers** have the keys that `MemcachedConfiguration.placement` gives them. All processes need the same
-/// list. While a server is down, calls for its keys fail, and the other keys are not affected. The generations of a
+/// **Several servers** have the keys that `MemcachedConfiguration.placement` gives them. A process that finds another list in use
+/// before it invalidates the whole namespace. While a server is down, calls for its keys fail, and the other keys are not affected. The generations of a
 /// namespace are on one server; without it, keys of the namespace can only be removed.
 ///
 /// **Times** have the resolution of the server, one second. An entry that should live for less than a second is not
@@ -53,6 +54,8 @@ public final class MemcachedTier: CacheTier {
         var first: [Int: MemcachedProcess] = [:]
         /// The servers that have lost items since then.
         var lossy: Set<Int> = []
+        /// The namespaces for which the list of servers was checked, by the names of their items.
+        var checkedLists: Set<String> = []
     }
 
     /// `memcached`.
@@ -72,11 +75,14 @@ public final class MemcachedTier: CacheTier {
     /// The connections.
     package let client: MemcachedClient
 
+    /// A digest of the keys that each server has.
+    let shares: [[UInt8]]
     let clock = ContinuousClock()
     let state = Mutex(State())
     let recentMisses = Mutex(RecentMisses())
     let invalidations = InvalidationBatcher()
-    private let contended = ContendedItems()
+    /// Orders the calls of this process that keep losing the race for an item, whose work would grow with their square.
+    private let contended = KeyedLock<String>()
     /// Which servers are down; `nil` with one server, which the cache itself watches over.
     let breakers: ShardBreakers?
 
@@ -87,6 +93,7 @@ public final class MemcachedTier: CacheTier {
     /// - Parameter client: The connections.
     package init(_ client: MemcachedClient) {
         self.client = client
+        self.shares = Self.shares(in: client.ring)
         self.prefix = client.configuration.prefix + Self.defaultPrefix
         let names = client.ring.nodes.map { "server '\($0.name)'" }
         self.breakers = names.count > 1 ? ShardBreakers(names, clock: self.clock) : nil
@@ -135,6 +142,7 @@ public final class MemcachedTier: CacheTier {
     /// - Throws: `CacheError` if the server of the generations is down, or all those with the keys.
     public func read(_ keys: [String], in namespace: String) async throws -> TierReading {
         try CacheLimits.check(keys, in: namespace)
+        if TierReadPurpose.unnamed != .inspection { try await self.checkServerList(for: namespace) }
         return try await MemcachedRead(of: keys, in: namespace, on: self).run()
     }
 
@@ -153,6 +161,7 @@ public final class MemcachedTier: CacheTier {
     public func write(_ writes: [TierWrite], in namespace: String) async throws -> [TierWriteReply] {
         try CacheLimits.check(writes.map(\.key), in: namespace)
         guard !writes.isEmpty else { return [] }
+        try await self.checkServerList(for: namespace)
         let names = self.names(namespace)
         let epoch = try await self.recentTable(namespace, names: names).epoch
         let now = self.clock.now
@@ -179,6 +188,7 @@ public final class MemcachedTier: CacheTier {
     /// - Throws: `CacheError`; any of the keys may have been removed then.
     public func remove(_ keys: [String], in namespace: String, keepFor: Duration) async throws -> [UInt64] {
         try CacheLimits.check(keys, in: namespace)
+        try await self.checkServerList(for: namespace)
         let names = self.names(namespace)
         let (timeToLive, now) = (StoredItem.seconds(keepFor), self.clock.now)
         let changes = keys.map { ItemChange(names.entry($0), purpose: .remove(timeToLive: timeToLive), now: now) }
@@ -196,8 +206,8 @@ public final class MemcachedTier: CacheTier {
         var changes = changes
         var failure: CacheError?
         var failed: Set<Int> = []
-        var turn: String?
-        defer { if let turn { self.contended.leave(turn) } }
+        var lock: KeyedLock<String>.Request?
+        defer { if let lock { self.contended.release(lock) } }
         var pauses = CacheLimits.pausesBetweenAttempts
         var generator = SystemRandomNumberGenerator()
         for attempt in 0..<(Self.maximumAttempts * 3) {
@@ -208,12 +218,15 @@ public final class MemcachedTier: CacheTier {
             }
             // A pause between a read and its write would let others change the item.
             let hasLost = attempt > 2 && open.allSatisfy { changes[$0].readsNext }
-            if hasLost, turn == nil {
-                turn = changes[open[0]].name.text
-                await self.contended.enter(changes[open[0]].name.text)
-            } else if hasLost {
+            if hasLost {
                 do {
-                    try await self.clock.sleep(for: pauses.next(using: &generator))
+                    if lock == nil {
+                        let request = self.contended.request([changes[open[0]].name.text])
+                        lock = request
+                        try await self.contended.wait(for: request)
+                    } else {
+                        try await self.clock.sleep(for: pauses.next(using: &generator))
+                    }
                 } catch {
                     throw CacheError(
                         .tierUnavailable,

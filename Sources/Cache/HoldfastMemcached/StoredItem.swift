@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
+import HoldfastTiers
 import NIOCore
 
 /// An item of the tier on a server.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastSystem
+import HoldfastTiers
 
 /// A reply of the JetStream API, with the parts that a bucket needs.
 struct JetStreamReply: Decodable {
@@ -64,12 +64,24 @@ struct JetStreamReply: Decodable {
             case maximumAge = "max_age"
             case history = "max_msgs_per_subject"
             case allowsTimeToLive = "allow_msg_ttl"
+            case storage
+            case replicas = "num_replicas"
         }
 
         /// In nanoseconds; 0 for no limit.
         let maximumAge: Int64?
         let history: Int?
         let allowsTimeToLive: Bool?
+        let storage: String?
+        let replicas: Int?
+
+        /// Whether one disk has the only copy.
+        var isOnOneDisk: Bool { self.storage == "file" && self.replicas ?? 1 == 1 }
+    }
+
+    struct Cluster: Decodable {
+        /// The name of the server that has the stream.
+        let leader: String?
     }
 
     struct State: Decodable {
@@ -94,6 +106,7 @@ struct JetStreamReply: Decodable {
     let message: Message?
     let config: Settings?
     let state: State?
+    let cluster: Cluster?
 
     static let unreadable = CacheError(.tierUnavailable, "the NATS server sent a reply that is not one of JetStream")
     static let unanswered = CacheError(

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastConnection
 import HoldfastCore
 import HoldfastKeyValue
 import HoldfastRequestClient
 import HoldfastSystem
+import HoldfastTiers
 import Synchronization
 
 /// A key-value bucket of JetStream: the stream `KV_BUCKET`, with the subject `$KV.BUCKET.NAME` for each item.
@@ -37,26 +37,43 @@ final class NATSBucket: KeyValueStore {
     /// Whether messages have times to live of their own, as from server 2.11.
     private let expiresMessages = Mutex(false)
     private let progress = Mutex(Progress())
+    private let run = ServerRun()
 
     var timeResolution: Duration { .milliseconds(1) }
     var rollbacks: Int { self.progress.withLock { $0.rollbacks } }
+    var restoredAt: UInt64 { self.run.restoredAt }
 
     init(_ configuration: NATSConfiguration) throws(CacheError) {
         self.configuration = configuration
         self.start = "$KV.\(configuration.bucket)."
-        self.client = RequestClient(of: "NATS", options: try configuration.connectionOptions()) {
-            NATSRequests(configuration)
+        self.client = RequestClient(of: "NATS", options: try configuration.connectionOptions()) { [run] in
+            NATSRequests(configuration, run: run)
         }
     }
 
     /// Writes the item `clock`, and reads when it was stored.
     func time() async throws -> Duration {
         try await self.open()
-        try self.check(await self.send([Request(subject: self.start + "clock")])[0])
-        guard let time = try await self.messages([self.query(lastOf: "clock")])[0]?.storedAt else {
-            throw JetStreamReply.unreadable
-        }
+        return try await self.writeClock()
+    }
+
+    private func writeClock() async throws -> Duration {
+        try self.check(await self.send([Request(subject: self.start + "clock", payload: self.run.encoded)])[0])
+        guard let time = try await self.readClock()?.storedAt else { throw JetStreamReply.unreadable }
         return time
+    }
+
+    private func readClock() async throws -> JetStreamReply.Message? {
+        let reply = try await self.send([self.request("MSG.GET", json: self.query(lastOf: "clock"))])[0]
+        if reply.error?.isMissingMessage != true { try self.check(reply) }
+        return reply.message
+    }
+
+    /// Ends the entries that a server has read from its disk.
+    private func checkRun(of host: String?) async throws {
+        guard let run = self.run.read(try await self.readClock()?.data ?? .init(), of: host) else { return }
+        self.run.begin(run, at: UInt64(clamping: try await self.writeClock().nanoseconds / 1000))
+        _ = try await self.writeClock()
     }
 
     func keptSince() async throws -> Duration {
@@ -191,6 +208,7 @@ final class NATSBucket: KeyValueStore {
                     + "remembered for \(CacheLimits.tombstoneTTL.brief); raise its TTL"
             )
         }
+        if settings.isOnOneDisk { try await self.checkRun(of: reply.cluster?.leader) }
         // With a history, the end of a message would bring back the one before.
         self.expiresMessages.withLock { $0 = settings.allowsTimeToLive == true && settings.history == 1 }
         self.progress.withLock { progress in

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
 import HoldfastConnection
 public import HoldfastCore
 import HoldfastRequestClient
+public import HoldfastTiers
 import NIOCore
 import Synchronization
 

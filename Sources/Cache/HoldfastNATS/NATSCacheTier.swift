@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
 package import HoldfastKeyValue
+public import HoldfastTiers
 
 /// A cache tier in a key-value bucket of NATS JetStream, version 2.9 or later.
 ///
@@ -17,6 +17,7 @@ package import HoldfastKeyValue
 /// - To detect an overflow during a load, a process remembers its last 16,384 misses.
 /// - A running process invalidates its caches if, after a new connection, the bucket has fewer messages than it has
 ///   seen.
+/// - A bucket on disk without replicas loses its entries when its server starts again, because it may lack removals.
 /// - Servers before 2.11 keep expired entries until the bucket is full. They are never returned.
 /// - `holdfast cache ls` and `stats` read the whole bucket.
 public final class NATSCacheTier: CacheTier, CountingTier {

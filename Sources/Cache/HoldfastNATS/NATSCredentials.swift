@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastSystem
+import HoldfastTiers
 
 #if Encryption
 import Crypto

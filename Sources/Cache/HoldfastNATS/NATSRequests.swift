@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastConnection
 import HoldfastCore
 import HoldfastRequestClient
+import HoldfastTiers
 import NIOCore
 
 /// Requests and replies on a session that subscribes to an inbox; the subject of a reply ends in the number of its request.
@@ -21,8 +21,10 @@ struct NATSRequests: ClientProtocol {
     private let inbox = "_INBOX.\(Hex.text(of: .random(in: 0 ... .max), .random(in: 0 ... .max)))."
     private var session: NATSSession<Never>
     private var hasOtherServers: Bool
+    private let run: ServerRun
 
-    init(_ configuration: NATSConfiguration) {
+    init(_ configuration: NATSConfiguration, run: ServerRun) {
+        self.run = run
         self.hasOtherServers = configuration.servers.count > 1
         var configuration = configuration
         configuration.subject = self.inbox + "*"
@@ -34,6 +36,7 @@ struct NATSRequests: ClientProtocol {
 
     mutating func receive(_ bytes: ByteBuffer) -> [ClientEffect<NATSMessage>] {
         let effects = self.session.handle(.received(bytes))
+        for case .listen in effects { self.run.server = self.session.server }
         for case .announce in effects { self.hasOtherServers = true }
         return effects.compactMap { effect in
             switch effect {

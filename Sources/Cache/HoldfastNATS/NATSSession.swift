@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import DequeModule
-import HoldfastCache
 import HoldfastConnection
 import HoldfastSystem
+import HoldfastTiers
 import NIOCore
 
 /// A message from a NATS server.
@@ -55,6 +55,8 @@ struct NATSSession<Promise: Sendable>: Sendable {
             case offersTLS = "tls_available"
             case hasHeaders = "headers"
             case servers = "connect_urls"
+            case run = "server_id"
+            case name = "server_name"
             case nonce
         }
 
@@ -64,6 +66,9 @@ struct NATSSession<Promise: Sendable>: Sendable {
         let hasHeaders: Bool?
         /// The addresses of the cluster's servers, as `host:port`.
         let servers: [String]?
+        /// A random text for each start of the server.
+        let run: String?
+        let name: String?
         /// What a client with credentials must sign.
         let nonce: String?
     }
@@ -124,6 +129,8 @@ struct NATSSession<Promise: Sendable>: Sendable {
     private var nextHeartbeat: NIODeadline
     /// The largest message that the server accepts from this account, with its headers.
     private(set) var maximumPayload = Int.max
+    /// The server at the other end, once it has named itself.
+    private(set) var server: ServerRun.Server?
 
     /// Creates the session of a new connection, with the result of reading the credentials file if there is one.
     init(_ configuration: NATSConfiguration, credentials: Result<NATSCredentials, CacheError>? = nil, now: NIODeadline)
@@ -259,6 +266,7 @@ struct NATSSession<Promise: Sendable>: Sendable {
             return self.phase == .greeting ? [self.unreadable()] : []
         }
         if let limit = properties.maximumPayload, limit >= 0 { self.maximumPayload = limit }
+        if let run = properties.run { self.server = ServerRun.Server(name: properties.name ?? run, run: run) }
         // The greeting is not encrypted, and a public authority certifies the address of an attacker too.
         let isTrusted =
             self.phase != .greeting || !self.configuration.isSecured || self.configuration.tls?.authorityFile != nil

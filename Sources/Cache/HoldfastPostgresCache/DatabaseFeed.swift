@@ -116,7 +116,7 @@ final class DatabaseFeed: Sendable {
             result = .failure(error)
         }
         self.state.withLock { state in
-            // A failure ends all subscriptions, and their successors need no earlier changes.
+            // A failure ends all subscriptions, and their successors read from positions of their own.
             state.cursor = try? result.get().cursor
             state.nextPoll = .now + Self.pollInterval
         }

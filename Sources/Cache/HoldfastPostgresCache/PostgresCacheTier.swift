@@ -142,7 +142,7 @@ public final class PostgresCacheTier: CacheTier, CountingTier, ClaimingTier, Tag
 
     /// Writes entries, after reading them unless a load has just done so.
     public func write(_ writes: [TierWrite], in namespace: String) async throws -> [TierWriteReply] {
-        try await self.entryClaims.write(writes, in: namespace).map(\.write)
+        try await self.entryClaims.write(writes, in: namespace).map { try $0.write.get() }
     }
 
     /// Replaces entries by tombstones.

@@ -20,8 +20,8 @@ import Synchronization
 ///
 /// ### Tables
 ///
-/// - The feed checks its tables every 5 s. If one lost its triggers or its partitions changed, its entries are
-///   invalidated.
+/// - The feed checks its tables every 5 s. If one lost its triggers, or `ALTER TABLE` has changed its partitions, columns
+///   or rows, its entries are invalidated. So they are after `VACUUM FULL`.
 /// - Triggers are added in steps of 100 ms, each of which waits 200 ms for open transactions. That delays writers.
 /// - A missing table is looked for five times a second, and one that was created anew is noticed within a second.
 /// - A table whose triggers are missing or disabled for 5 s is reported as a failure, and each check invalidates its
@@ -36,8 +36,10 @@ import Synchronization
 ///   `holdfast.unwatch_table` removes the triggers.
 /// - Call `watch_table` in the transaction that adds a foreign table as a partition or child: writes to it through the
 ///   parent fail until then. Such a parent is reported without rows, and only for statements of this database.
-/// - The feed does not notice `ALTER TABLE`, or sessions that fire no triggers, as in logical replication. Without
-///   `watching:`, it does not notice `DROP TABLE` either.
+/// - Triggers that the table's owner has added or checked also fire with `session_replication_role = replica`; `holdfast
+///   doctor` names others. A table that logical replication writes counts as one without triggers.
+/// - Without `watching:`, the feed does not notice `ALTER TABLE` or `DROP TABLE`.
+/// - For a table that is not in `watching:` of any feed of a shared cache, a change concerns all its rows in that cache.
 ///
 /// ### Who reads
 ///
@@ -46,8 +48,8 @@ import Synchronization
 /// lost its bus. It continues from a position that the tier keeps for a week, and misses no commit. While the tier is
 /// down, each process reads for its own memory. A reader whose read or invalidation has hung for 3 s counts as dead.
 ///
-/// For other caches, each process reads. Without a position, a start invalidates all entries
-/// with tags of tables. So does an interruption, which has these further causes:
+/// For other caches, each process reads, and goes on from its own position after an outage. Without a position, a start
+/// invalidates all entries. So does the loss of changes, which has these causes:
 ///
 /// - `cache_messages` has grown by 8 MB, about 100,000 changes, since a feed last read it. Triggers then insert
 ///   nothing, so the table stays bounded while no service runs.

@@ -50,13 +50,16 @@ final class TableLookup: Sendable {
         return rows?.count == tables.count ? rows : nil
     }
 
-    /// Returns for each table a digest of all that its check depends on: its relatives, their names and their triggers.
+    /// Returns for each table a digest of all that its check depends on: its relatives with their names, files, columns,
+    /// triggers and subscriptions.
     private func digests(of identities: [String]) async -> [String]? {
         guard !identities.isEmpty, self.pool.hasCaches else { return nil }
         let oids = identities.map { "\(UInt32($0) ?? 0)" }.joined(separator: ",")
         let query = """
             SELECT hash_array_extended(ARRAY(
-                SELECT concat(part::regclass, part, ARRAY(SELECT xmin::text || tgname FROM pg_trigger WHERE tgrelid = part ORDER BY tgname))
+                SELECT concat(part::regclass, part, ARRAY(SELECT xmin::text || tgname FROM pg_trigger WHERE tgrelid = part ORDER BY tgname),
+                    pg_relation_filenode(part), ARRAY(SELECT xmin FROM pg_attribute WHERE attrelid = part AND attnum > 0 ORDER BY attnum),
+                    EXISTS (SELECT FROM pg_subscription_rel WHERE srrelid = part))
                 FROM "\(self.pool.settings.schema)".cache_relatives_v1(target::regclass) AS part ORDER BY part
             ), 0)::text FROM unnest('{\(oids)}'::oid[]) AS target
             """

@@ -45,7 +45,7 @@ final class WatchedTable: Sendable {
         self.limiter = limiter
     }
 
-    /// A digest of the partitions, a tab and the name in tags; a new one invalidates the table.
+    /// A digest of the partitions and columns, a tab and the name in tags; a new one invalidates the table.
     var layout: String { self.state.withLock { $0.layout } }
 
     /// Whether the table did not exist at the last lookup.

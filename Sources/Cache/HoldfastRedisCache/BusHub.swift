@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastCore
 import HoldfastRedisClient
+import HoldfastTiers
 import NIOCore
 import Synchronization
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 package import HoldfastCore
 import HoldfastRedisClient
+import HoldfastTiers
 
 /// Converts errors of the Redis client to errors of a cache.
 enum CacheFailure {
@@ -16,6 +16,7 @@ enum CacheFailure {
     ///   - channel: The channel of the bus, for calls that use the bus.
     /// - Returns: The error of the cache.
     static func error(_ error: LockError, prefix: String? = nil, channel: String? = nil) -> CacheError {
+        if let converted = error.underlying as? CacheError { return converted }
         if let line = error.underlying as? RedisErrorLine, let missingPermission = line.missingPermission {
             let missing =
                 switch missingPermission {
@@ -29,6 +30,10 @@ enum CacheFailure {
                 "the Redis user \(missing) (\(CacheAdvice.permissions))",
                 underlying: error
             )
+        }
+        if (error.underlying as? RedisErrorLine)?.kind == "OOM" {
+            let message = "\(error.message); caches take at most nine tenths of it"
+            return CacheError(.tierRefused, message, underlying: error)
         }
         if error.leavesTierUsable {
             return CacheError(.tierUnavailable, error.message, underlying: UnconfirmedChange())

@@ -24,6 +24,10 @@ struct CacheKeys: Sendable {
 
     /// The key that tells whether a snapshot has the last change of the sessions; see ``RestoreCheck``.
     var checkpoint: String { self.shared("r") }
+
+    /// Returns the key which says that the promotion of a run of a server was checked; see ``Promotion``.
+    func promotion(of run: String) -> String { self.shared("p:\(run)") }
+
     private let prefix: String
     /// The namespace with its escapes.
     private let namespace: String

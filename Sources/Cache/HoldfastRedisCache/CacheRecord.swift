@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastCore
+import HoldfastTiers
 
 /// The value at the key of an entry: a head that is readable in `redis-cli`, and the envelope.
 ///

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastCore
 import HoldfastRedisClient
+import HoldfastTiers
 
 /// The Lua scripts of the cache, for operations that must be atomic.
 ///
@@ -29,7 +29,7 @@ package enum CacheScripts {
     private static let claim = text(PackageResources.claim_lua)
     private static let change = common + window
 
-    static let write = RedisScript(change + entry + claim + text(PackageResources.write_lua), keys: 2, arguments: 11)
+    static let write = RedisScript(change + entry + claim + text(PackageResources.write_lua), keys: 2, arguments: 12)
     static let remove = RedisScript(change + entry + text(PackageResources.remove_lua), keys: 1, arguments: 3)
     static let discard = RedisScript(common + text(PackageResources.discard_lua), keys: 1, arguments: 1)
     static let peek = RedisScript(common + reserve + text(PackageResources.peek_lua), keys: 1, arguments: 3)

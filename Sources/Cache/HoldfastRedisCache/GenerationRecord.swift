@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastCore
+import HoldfastTiers
 
 /// The invalidation generations of a namespace, in one string so that each read gets them all as of the same moment.
 ///

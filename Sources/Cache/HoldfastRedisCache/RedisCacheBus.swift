@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
 public import HoldfastCore
 public import HoldfastRedisClient
+public import HoldfastTiers
 
 /// A bus that uses a channel of Redis pub/sub to notify all processes of changes.
 ///

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastCache
 import HoldfastCore
 import HoldfastRedisClient
+package import HoldfastTiers
 
 extension RedisCacheTier: RestartableTier {
     /// The `run_id` of a single server.

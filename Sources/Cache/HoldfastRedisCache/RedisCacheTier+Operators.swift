@@ -1,14 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastCache
 import HoldfastCore
 import HoldfastRedisClient
+package import HoldfastTiers
 
 /// Inspection of the data on the servers, for operators.
 extension RedisCacheTier: CountingTier {
-    /// The `COUNT` of a `SCAN` that counts keys, which occupies the server for about half a millisecond.
-    private static let keysPerScan = 1000
-
     /// How many slots to probe, so that one of several nodes is unlikely to have them all.
     private static let probes = 32
 
@@ -53,14 +50,12 @@ extension RedisCacheTier: CountingTier {
         let pattern = "hfp:[mn]*[:_]\(CacheKeys.literal(namespace)):*"
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
             for master in try await self.masters() {
-                var cursor = "0"
+                var cursor: UInt64 = 0
                 repeat {
-                    let scan = ["SCAN", cursor, "MATCH", pattern, "COUNT", String(Self.keysPerScan)]
-                    guard let page = try await self.client.run(scan, on: .master(master)).elements, page.count == 2
-                    else { throw CacheFailure.unreadable }
-                    if page[1].elements?.isEmpty == false { return true }
-                    cursor = page[0].text ?? "0"
-                } while cursor != "0" && ContinuousClock.now < deadline
+                    let page = try await self.client.scan(matching: pattern, from: cursor, on: .master(master))
+                    if !page.keys.isEmpty { return true }
+                    cursor = page.next
+                } while cursor != 0 && ContinuousClock.now < deadline
             }
             return false
         }
@@ -123,15 +118,10 @@ extension RedisCacheTier: CountingTier {
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
             let masters = try await self.masters()
             guard number < masters.count else { return ([], nil) }
-            let scan = [
-                "SCAN", String(position), "MATCH", CacheKeys.literal(self.prefix) + "*" + inner, "COUNT",
-                String(Self.keysPerScan),
-            ]
-            guard let page = try await self.client.run(scan, on: .master(masters[number])).elements, page.count == 2,
-                let next = page[0].text.flatMap({ UInt64($0) }), let found = page[1].elements
-            else { throw CacheFailure.unreadable }
+            let glob = CacheKeys.literal(self.prefix) + "*" + inner
+            let (found, next) = try await self.client.scan(matching: glob, from: position, on: .master(masters[number]))
             var items: [ScannedKey] = []
-            for case .string(let bytes) in Set(found) {
+            for bytes in found {
                 guard let key = String(validating: bytes, as: UTF8.self),
                     let (owner, item) = CacheKeys.item(at: key, prefix: self.prefix),
                     name.map({ $0.utf8.elementsEqual(owner.utf8) }) ?? true

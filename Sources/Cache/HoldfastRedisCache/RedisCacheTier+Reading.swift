@@ -1,14 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
 import HoldfastCore
 import HoldfastRedisClient
+public import HoldfastTiers
 import Synchronization
 
 /// Reading and listing entries.
 extension RedisCacheTier {
-    /// The `COUNT` of a `SCAN`, which occupies the server for about half a millisecond.
-    private static let keysPerScan = 1000
     /// The number of namespaces whose generations are remembered.
     private static let namespaces = 1024
 
@@ -43,7 +41,10 @@ extension RedisCacheTier {
             var found = try await self.fetchOrClaim(keys, names: names, for: purpose)
             var claims = found.claims
             let isCache = purpose != .storage && !purpose.isLasting
-            var minimum = try await self.minimum(in: namespace, for: purpose, checking: [names.generations] + entries)
+            let answered =
+                found.outages.isEmpty
+                ? entries : entries.indices.filter { found.outages[$0] == nil }.map { entries[$0] }
+            var minimum = try await self.minimum(in: namespace, for: purpose, checking: [names.generations] + answered)
             if !found.record.lasts(from: found.time) || found.record.minimum < minimum {
                 // The error of a plain command names a missing permission, which that of a script does not.
                 for value in found.values { _ = try Self.bytes(value) }
@@ -56,7 +57,9 @@ extension RedisCacheTier {
                     ]
                 )
                 // The generations must not be newer than the entries.
+                let unchecked = found.outages
                 if !keys.isEmpty { found = try await self.fetch(keys, names: names, for: purpose) }
+                found.outages.merge(unchecked) { $1 }
                 claims.merge(found.claims) { $1 }
                 found.record = try Self.generationRecord(reply)
             }
@@ -68,6 +71,7 @@ extension RedisCacheTier {
             let values = try await self.entries(in: found, at: entries, for: purpose, minimum: minimum)
             var reading = found.record.reading(values, minimum: minimum)
             reading.claims = claims
+            reading.outages = found.outages
             return reading
         }
     }
@@ -80,7 +84,7 @@ extension RedisCacheTier {
         // These cannot be loaded again, and are better old than gone.
         case .storage, .records: 0
         case .lastingStorage: try await self.restores.minimum(in: namespace, checking: keys)
-        default: try await self.losses.minimum(in: namespace, checking: keys)
+        default: try await self.losses.minimum(in: namespace, checking: keys, mayDecide: purpose != .inspection)
         }
     }
 
@@ -100,6 +104,8 @@ extension RedisCacheTier {
         let time: UInt64
         /// Who has the claims of the keys without an entry.
         var claims: [String: ClaimReply] = [:]
+        /// See ``TierReading/outages``.
+        var outages: [Int: CacheError] = [:]
     }
 
     /// Reads as ``fetch(_:names:for:)`` does, and claims the keys without an entry if the purpose has a claimant.
@@ -125,12 +131,12 @@ extension RedisCacheTier {
     {
         let end = CacheRecord.longestHead + (purpose == .versions ? Envelope.generationEnd - 1 : Self.maximumPayload)
         guard case .one(let master) = self.connection.access.servers else {
-            return try await self.fetchFromCluster(keys, upTo: end, names: names, claimant: purpose.claimant)
+            return try await self.fetchFromCluster(keys, upTo: end, names: names, for: purpose)
         }
         let commands = [["GET", names.generations]] + keys.map { Self.get(names.entry($0), upTo: end) } + [["TIME"]]
         let replies = try await self.client.read(on: master, commands, isConfirmed: purpose == .confirmation)
         guard replies.count == keys.count + 2 else { throw CacheFailure.unreadable }
-        let time = try Self.time(replies[keys.count + 1])
+        let time = try replies[keys.count + 1].clock()
         return Found(record: try Self.generationRecord(replies[0]), values: replies.dropFirst().dropLast(), time: time)
     }
 
@@ -145,9 +151,10 @@ extension RedisCacheTier {
     private struct Answer: Sendable {
         let reply: RedisReply
         var claim: ClaimReply?
+        var outage: CacheError?
     }
 
-    private func fetchFromCluster(_ keys: [String], upTo end: Int, names: CacheKeys, claimant: Claimant?)
+    private func fetchFromCluster(_ keys: [String], upTo end: Int, names: CacheKeys, for purpose: TierReadPurpose)
         async throws(LockError) -> Found
     {
         let namespace = Array(names.generations.utf8)
@@ -159,19 +166,37 @@ extension RedisCacheTier {
             switch question {
             case .time: Answer(reply: try await self.client.run(["TIME"], on: .slot(names.slot)))
             case .generations: Answer(reply: try await self.readGenerations(at: names.generations))
-            case .entry(let key): try await self.get(key, upTo: end, names: names, claimant: claimant)
+            case .entry(let key): try await self.answer(for: key, upTo: end, names: names, claimant: purpose.claimant)
             }
         }
         let record = try Self.generationRecord(answers[1].reply)
-        var values = answers.dropFirst(2).map(\.reply)
+        var entries = Array(answers.dropFirst(2))
         if before != record.marks.current {
-            values = try await self.client.atOnce(keys) { key throws(LockError) in
-                try await self.get(names.entry(key), upTo: end)
+            entries = try await self.client.atOnce(keys) { key throws(LockError) in
+                try await self.answer(for: key, upTo: end, names: names, claimant: nil)
             }
         }
-        var found = Found(record: record, values: values[...], time: try Self.time(answers[0].reply))
+        var found = Found(record: record, values: entries.map(\.reply)[...], time: try answers[0].reply.clock())
         for (key, answer) in zip(keys, answers.dropFirst(2)) { found.claims[key] = answer.claim }
+        for (index, entry) in entries.enumerated() { found.outages[index] = entry.outage }
+        if let outage = found.outages.values.first, !purpose.takesPartialAnswer || found.outages.count == keys.count {
+            throw LockError(.storeUnavailable, outage.message, underlying: outage)
+        }
         return found
+    }
+
+    /// Reads an entry in a cluster, unless its master is down.
+    private func answer(for key: String, upTo end: Int, names: CacheKeys, claimant: Claimant?) async throws(LockError)
+        -> Answer
+    {
+        do throws(LockError) {
+            return try await self.onMaster(of: key, in: names) { () async throws(LockError) in
+                try await self.get(key, upTo: end, names: names, claimant: claimant)
+            }
+        } catch {
+            guard let outage = error.outageOfMaster else { throw error }
+            return Answer(reply: .null, outage: outage)
+        }
     }
 
     /// Reads an entry in a cluster, and claims its key if there is a claimant and no entry.
@@ -183,13 +208,6 @@ extension RedisCacheTier {
         let claim = reading?.replies(for: [key])[key]
         if let reading, reading.hasWholeValues { return Answer(reply: reading.values[0], claim: claim) }
         return Answer(reply: try await self.get(names.entry(key), upTo: end), claim: claim)
-    }
-
-    /// Parses the server's clock, in µs.
-    private static func time(_ reply: RedisReply) throws(LockError) -> UInt64 {
-        if case .error(let line) = reply { throw RedisErrorLine(line).error }
-        guard let time = reply.microseconds else { throw CacheFailure.unreadable }
-        return time
     }
 
     /// Returns a command that reads an entry, limited to the maximum size of an entry.
@@ -285,6 +303,7 @@ extension RedisCacheTier {
             let bytes = try Self.bytes(reply)
             let record = CacheRecord(bytes)
             entries.append(record?.entry(at: time, isForLoad: reservation != nil) ?? .absent)
+            guard found.outages[index] == nil else { continue }
             // A record below the minimum becomes a tombstone, whose version a write can be based on.
             if let record, record.mayHaveEnded(at: time) || record.version < replacesBelow {
                 again.append(index)
@@ -338,13 +357,7 @@ extension RedisCacheTier {
             let masters = try await self.masters()
             // The cluster may have fewer masters than before.
             guard number < masters.count else { return ([], nil) }
-            let scan = ["SCAN", String(position), "MATCH", glob, "COUNT", String(Self.keysPerScan)]
-            guard let page = try await self.client.run(scan, on: .master(masters[number])).elements, page.count == 2,
-                let next = page[0].text.flatMap({ UInt64($0) }), let found = page[1].elements
-            else { throw CacheFailure.unreadable }
-            var keys: [[UInt8]] = []
-            // Compare bytes, because Swift's `String` can treat different keys as equal.
-            for case .string(let bytes) in Set(found) { keys.append(bytes) }
+            let (keys, next) = try await self.client.scan(matching: glob, from: position, on: .master(masters[number]))
             let isLast = next == 0 && number + 1 == masters.count
             return (keys, isLast ? nil : next == 0 ? "\(number + 1):0" : "\(number):\(next)")
         }

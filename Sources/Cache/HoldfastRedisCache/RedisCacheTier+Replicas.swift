@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
 import HoldfastCore
 public import HoldfastRedisClient
+public import HoldfastTiers
 import Synchronization
 
 /// Changes that wait for replicas.

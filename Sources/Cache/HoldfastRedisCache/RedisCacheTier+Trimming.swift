@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastCore
 import HoldfastRedisClient
+import HoldfastTiers
 
 /// The keys of tags do not simply expire early, because the lowest generation of all tags has to rise with that.
 extension RedisCacheTier: TagTrimmingTier {
@@ -15,9 +15,9 @@ extension RedisCacheTier: TagTrimmingTier {
         let names = self.keys(namespace)
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) -> Duration? in
             guard let first = try await self.oldestTags(1, of: names).first else { return nil }
-            guard let size = try await self.client.run(["ZCARD", names.invalidatedTags], on: .slot(names.slot)).number,
-                let time = try await self.client.run(["TIME"], on: .slot(names.slot)).microseconds
+            guard let size = try await self.client.run(["ZCARD", names.invalidatedTags], on: .slot(names.slot)).number
             else { throw CacheFailure.unreadable }
+            let time = try await self.client.run(["TIME"], on: .slot(names.slot)).clock()
             // Generations are times of the server.
             let cutoff = Duration.microseconds(time) - age
             let wait = .microseconds(first.generation) - cutoff

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
 import HoldfastCore
 public import HoldfastRedisClient
+public import HoldfastTiers
 import Synchronization
 
 /// A cache tier that stores entries in Redis: on one server, a master behind Sentinel, or a cluster.
@@ -29,11 +29,13 @@ import Synchronization
 /// its key has the version that the load has read. A lock service refuses such a server, but the tier keeps the
 /// locks of loads itself.
 ///
-/// **A full server** that evicts nothing refuses new values. Removals, expiries and invalidations work, and a value that
+/// **A server that evicts nothing** counts as full at nine tenths of its `maxmemory`, which leaves room for locks and
+/// sessions. The tier then refuses new values. Removals, expiries and invalidations work, and a value that
 /// could not be replaced is removed.
 ///
 /// **Failovers and restarts.** A new master can lack the latest changes, because replication is asynchronous. If it lacks
 /// one that a running process has made or has heard of, or has started from a snapshot, caches load their entries again.
+/// So they do if a process that has not seen the failover is the first to use them afterwards.
 /// With ``RedisConfiguration/replicas``, a change returns only when that many replicas have it. Otherwise it throws
 /// `tierUnavailable`, although the master has it.
 ///
@@ -119,6 +121,7 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
             server.gauge = self
             server.retention = self
             server.trimmer = self
+            server.hasNodePerCache = self.isCluster
         }
         traits.readsVersions = true
         traits.claims = self
@@ -142,6 +145,9 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
 
     /// Whether a load has found that one script can reach all keys, which it cannot behind some proxies.
     private let hasAllKeys = Atomic(false)
+    /// Those of the masters of a cluster.
+    let breakers = ShardBreakers(clock: ContinuousClock())
+    private let allowance = MemoryAllowance()
     let losses: LossDetector
     let restores: RestoreCheck
     /// When this tier has changed the keys of entries and generations, which a replica must have.
@@ -220,7 +226,7 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
     /// - Returns: A reply for each write, in order.
     /// - Throws: `CacheError`; any of the writes may have taken effect then.
     public func write(_ writes: [TierWrite], in namespace: String) async throws -> [TierWriteReply] {
-        try await self.write(writes, in: namespace, endsClaims: false).map(\.write)
+        try await self.write(writes, in: namespace, endsClaims: false).map { try $0.write.get() }
     }
 
     /// Writes entries; with `endsClaims`, each write ends the claim that has its token.
@@ -234,9 +240,17 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
                 "the redis tier takes at most \(Self.maximumPayload) bytes per entry, not \(write.payload.count)"
             )
         }
+        let names = self.keys(namespace)
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
             try await self.client.atOnce(writes) { write throws(LockError) in
-                try await self.write(one: write, in: namespace, endsClaim: endsClaims && write.token != 0)
+                do throws(LockError) {
+                    return try await self.onMaster(of: write.key, in: names) { () async throws(LockError) in
+                        try await self.write(one: write, in: namespace, endsClaim: endsClaims && write.token != 0)
+                    }
+                } catch {
+                    guard writes.count > 1, let outage = error.outageOfMaster else { throw error }
+                    return ClaimedWriteReply(failure: outage)
+                }
             }
         }
     }
@@ -262,6 +276,10 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
         let ttl = Self.milliseconds(write.timeToLive)
         let content =
             CacheRecord.times(of: write.payload[...]).map { $0.fresh > .zero ? "fresh" : "expired" } ?? "other"
+        let master = self.connection.access.knownMaster(of: key)
+        let asksForRoom =
+            content == "fresh" && write.purpose != .storage
+            && !self.allowance.take(key.utf8.count + write.payload.count, on: master)
         let id = WriteID(of: write)
         let step = Step(
             key: key,
@@ -271,7 +289,7 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
         )
         let outcome = try await id.send { [minimum] guarded throws(LockError) in
             try await self.send(step) { encoder, isKnown, window in
-                CacheScripts.write.begin(&encoder, keys: endsClaim ? 2 : 1, arguments: 11, isKnown: isKnown)
+                CacheScripts.write.begin(&encoder, keys: endsClaim ? 2 : 1, arguments: 12, isKnown: isKnown)
                 encoder.part(key)
                 if endsClaim { encoder.part(names.claim(write.key)) }
                 encoder.part(condition)
@@ -283,12 +301,16 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
                 encoder.part(Int64(clamping: minimum))
                 encoder.part(write.tombstoneTTL.millisecondsRoundedUp)
                 encoder.part(guarded(window))
+                encoder.part(asksForRoom ? "1" : "0")
                 window.encode(&encoder)
             }
         }
         let answer = outcome.answer
         guard let result = outcome.reply else { throw CacheFailure.unreadable }
         guard case .written(let version) = result else { return ClaimedWriteReply(result) }
+        if asksForRoom, let room = answer.reply.elements?.dropFirst(2).first, case .integer(let bytes) = room {
+            self.allowance.note(room: Int(clamping: bytes), on: master)
+        }
         let isAwaited = endsClaim && (answer.isRepeat || answer.reply.elements?.last == .integer(1))
         let reply = ClaimedWriteReply(result, isAwaited: isAwaited)
         self.note(step, version: version, by: answer)
@@ -322,11 +344,13 @@ public final class RedisCacheTier: CacheTier, BatchInvalidatingTier, ClaimingTie
         return try await withCacheErrors(prefix: self.prefix) { () async throws(LockError) in
             let answers = try await self.client.atOnce(keys) { key throws(LockError) in
                 let step = Step(key: names.entry(key), namespace: namespace, keptFor: keepFor)
-                let answer = try await self.send(step) { encoder, isKnown, window in
-                    CacheScripts.remove.begin(&encoder, keys: 1, arguments: 3, isKnown: isKnown)
-                    encoder.part(step.key)
-                    encoder.part(ttl)
-                    window.encode(&encoder)
+                let answer = try await self.onMaster(of: key, in: names) { () async throws(LockError) in
+                    try await self.send(step) { encoder, isKnown, window in
+                        CacheScripts.remove.begin(&encoder, keys: 1, arguments: 3, isKnown: isKnown)
+                        encoder.part(step.key)
+                        encoder.part(ttl)
+                        window.encode(&encoder)
+                    }
                 }
                 guard let version = answer.reply.version else { return answer }
                 self.note(step, version: version, by: answer)

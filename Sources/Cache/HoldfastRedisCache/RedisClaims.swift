@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Holdfast
-import HoldfastCache
 import HoldfastCore
 import HoldfastRedisClient
 import HoldfastSystem
+import HoldfastTiers
 
 /// The claims of loads beside their entries: the read of a key takes one, and the write of its value ends it.
 ///
@@ -54,7 +54,8 @@ struct RedisClaims: TierClaimStore {
     }
 
     func claim(_ requests: [ClaimRequest], for claimant: Claimant) async throws -> [ClaimReply] {
-        try await self.inScripts(requests) { requests throws(LockError) in
+        try await self.inScripts(requests, in: claimant.namespace, keyedBy: \.key, failure: ClaimReply.unknown) {
+            requests throws(LockError) in
             let keys = requests.map(\.key)
             guard
                 let reading = try await self.readOrClaim(
@@ -75,14 +76,30 @@ struct RedisClaims: TierClaimStore {
     }
 
     /// Passes all items to one script, or in a cluster each to its own, and returns the replies in order.
+    ///
+    /// With `failure`, that makes the reply for an item whose master is down.
     private func inScripts<Item: Sendable, Reply: Sendable>(
         _ items: [Item],
+        in namespace: String,
+        keyedBy key: @escaping @Sendable (Item) -> String,
+        failure: (@Sendable (CacheError) -> Reply)? = nil,
         run: @escaping @Sendable ([Item]) async throws(LockError) -> [Reply]
     ) async throws -> [Reply] {
         guard !items.isEmpty else { return [] }
         let batches = self.tier.isCluster ? items.map { [$0] } : [items]
+        let names = self.tier.keys(namespace)
         return try await withCacheErrors(prefix: self.tier.prefix) { () async throws(LockError) in
-            try await self.tier.client.atOnce(batches, send: run).flatMap(\.self)
+            try await self.tier.client.atOnce(batches) { batch throws(LockError) in
+                do throws(LockError) {
+                    return try await self.tier.onMaster(of: key(batch[0]), in: names) { () async throws(LockError) in
+                        try await run(batch)
+                    }
+                } catch {
+                    guard let failure, let outage = error.outageOfMaster else { throw error }
+                    return [failure(outage)]
+                }
+            }
+            .flatMap(\.self)
         }
     }
 
@@ -200,7 +217,7 @@ struct RedisClaims: TierClaimStore {
         naming pair: @escaping @Sendable (CacheKeys, String) -> [String] = { [$0.claim($1), $0.claim($1)] }
     ) async throws -> [RedisReply] {
         let names = self.tier.keys(namespace)
-        return try await self.inScripts(keys) { keys throws(LockError) in
+        return try await self.inScripts(keys, in: namespace, keyedBy: \.self) { keys throws(LockError) in
             let pairs = keys.flatMap { pair(names, $0) }
             let reply = try await self.tier.client.run(CacheScripts.claims, keys: pairs, arguments: arguments)
             guard let replies = reply.elements, replies.count == keys.count else { throw CacheFailure.unreadable }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
 import HoldfastRedisClient
+public import HoldfastTiers
 
 extension ShardedTier.Shard {
     /// Creates a shard on a Redis server, whose name is the address of the server.

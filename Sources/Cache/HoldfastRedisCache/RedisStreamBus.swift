@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
 public import HoldfastCore
 import HoldfastRedisClient
+public import HoldfastTiers
 
 /// A bus that uses a Redis stream, which keeps the last messages.
 ///

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastCache
 package import HoldfastCore
 package import HoldfastRedisClient
+package import HoldfastTiers
 import Synchronization
 
 /// Lets a write that is sent twice recognise the entry of its first copy.

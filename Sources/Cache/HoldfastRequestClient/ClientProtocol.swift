@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastCache
 package import HoldfastConnection
+package import HoldfastTiers
 package import NIOCore
 
 /// The client's side of a protocol whose replies carry the number of their request, as a machine without I/O.

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastCache
 package import HoldfastConnection
 import HoldfastCore
+package import HoldfastTiers
 import NIOCore
 import Synchronization
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastConnection
+import HoldfastTiers
 import NIOCore
 
 /// The failure of a call before anything of it was sent, so that another server can get it.

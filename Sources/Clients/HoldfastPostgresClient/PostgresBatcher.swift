@@ -1,13 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
-import Synchronization
 
 /// Sends the commands of many tasks as one statement, one statement at a time.
 ///
-/// A caller that finds no statement in flight sends its commands at once. Others queue, and the first of them then
-/// sends for all. No task of its own is needed, and no command waits for a timer. Commands join a statement until it has
-/// its connection, so a caller seldom waits for the pool twice.
+/// Commands join a statement until it has its connection, so a caller seldom waits for the pool twice.
 package final class PostgresBatcher: Sendable {
     /// The commands of one statement.
     package struct Batch: Sendable {
@@ -28,38 +25,24 @@ package final class PostgresBatcher: Sendable {
     package typealias Run = @Sendable (Batch) async throws(PostgresFailure) -> [String]
     private typealias Outcome = Result<[String], PostgresFailure>
 
-    private enum Role {
-        case ended(Outcome)
-        /// The caller has to send its commands, with those of these others.
-        case leads([Job])
-    }
+    private typealias Statements = GroupCommit<Int, Job, Outcome>
 
     private struct Job {
         let commands: [String]
         let goesFirst: Bool
-        /// `nil` for the caller that sends.
-        var caller: CheckedContinuation<Role, Never>?
 
         var bytes: Int { self.commands.reduce(0) { $0 + $1.utf8.count } }
     }
 
-    private struct State {
-        var isSending = false
-        var queue: ArraySlice<Job> = []
-
-        /// Moves waiting jobs to a statement until that is full.
-        mutating func fill(_ jobs: inout [Job], upTo mostCommands: Int) {
-            var commands = jobs.reduce(0) { $0 + $1.commands.count }
-            var bytes = jobs.reduce(0) { $0 + $1.bytes }
-            while commands < mostCommands, bytes < mostBytes, let job = self.queue.popFirst() {
-                jobs.append(job)
-                commands += job.commands.count
-                bytes += job.bytes
-            }
-            if self.queue.isEmpty { self.queue = [] }
-        }
+    /// The jobs of one statement, with their callers; the one that sends has none.
+    private struct Statement {
+        var members: [(job: Job, follower: Statements.Follower?)]
+        var commands: Int
+        var bytes: Int
     }
 
+    /// All statements share one lane.
+    private static let lane = 0
     /// The bytes from which no further caller joins a statement.
     private static let mostBytes = 1 << 20
     private static let mostYields = 4
@@ -69,7 +52,7 @@ package final class PostgresBatcher: Sendable {
     private let mergesEqualCommands: Bool
     private let gathers: Bool
     private let run: Run
-    private let state = Mutex(State())
+    private let statements = Statements()
 
     /// The commands from which no further caller joins a statement.
     ///
@@ -102,39 +85,37 @@ package final class PostgresBatcher: Sendable {
     ///
     /// With `goesFirst`, they come before the others of their statement.
     package func send(_ commands: [String], goesFirst: Bool = false) async throws(PostgresFailure) -> [String] {
-        let role = await withCheckedContinuation { (caller: CheckedContinuation<Role, Never>) in
-            let leads = self.state.withLock { state in
-                defer { state.isSending = true }
-                if state.isSending { state.queue.append(Job(commands: commands, goesFirst: goesFirst, caller: caller)) }
-                return !state.isSending
-            }
-            if leads { caller.resume(returning: .leads([])) }
-        }
-        switch role {
-        case .ended(let outcome): return try outcome.get()
-        case .leads(let others):
-            var jobs = [Job(commands: commands, goesFirst: goesFirst)] + others
-            if self.gathers { await self.gather(into: &jobs) }
-            var turn: PostgresTurn?
-            if let pool = self.pool { turn = await PostgresTurn(in: pool, priority: self.priority) }
-            self.state.withLock { $0.fill(&jobs, upTo: self.mostCommands) }
-            return try await self.lead(jobs, in: turn).get()
-        }
-    }
-
-    /// Lets the tasks that are ready to run add their commands, for as long as some do.
-    private func gather(into jobs: inout [Job]) async {
-        for _ in 0..<Self.mostYields {
-            let count = jobs.count
+        let job = Job(commands: commands, goesFirst: goesFirst)
+        if let outcome = await self.statements.join(Self.lane, with: job) { return try outcome.get() }
+        var statement = Statement(members: [(job, nil)], commands: commands.count, bytes: job.bytes)
+        self.fill(&statement)
+        // The tasks that are ready to run may add their commands, for as long as some do.
+        for _ in 0..<(self.gathers ? Self.mostYields : 0) {
             await Task.yield()
-            self.state.withLock { $0.fill(&jobs, upTo: self.mostCommands) }
-            guard jobs.count > count else { return }
+            guard self.fill(&statement) else { break }
         }
+        var turn: PostgresTurn?
+        if let pool = self.pool { turn = await PostgresTurn(in: pool, priority: self.priority) }
+        self.fill(&statement)
+        return try await self.lead(statement, in: turn).get()
     }
 
-    private func lead(_ jobs: [Job], in turn: PostgresTurn?) async -> Outcome {
-        let jobs = jobs.filter(\.goesFirst) + jobs.filter { !$0.goesFirst }
-        let commands = jobs.flatMap(\.commands)
+    /// Moves waiting jobs to a statement until that is full, and returns whether there were any.
+    @discardableResult
+    private func fill(_ statement: inout Statement) -> Bool {
+        let followers = self.statements.takeFollowers(of: Self.lane) { job in
+            guard statement.commands < self.mostCommands, statement.bytes < Self.mostBytes else { return false }
+            statement.commands += job.commands.count
+            statement.bytes += job.bytes
+            return true
+        }
+        statement.members += followers.map { ($0.job, $0) }
+        return !followers.isEmpty
+    }
+
+    private func lead(_ statement: Statement, in turn: PostgresTurn?) async -> Outcome {
+        let members = statement.members.filter(\.job.goesFirst) + statement.members.filter { !$0.job.goesFirst }
+        let commands = members.flatMap(\.job.commands)
         var outcome: Outcome
         do throws(PostgresFailure) {
             let rows =
@@ -146,12 +127,17 @@ package final class PostgresBatcher: Sendable {
         }
         // A batch that has needed no statement does not fail with its connection.
         try? turn?.end()
-        self.passOn(after: outcome)
-        var (own, start) = (outcome, 0)
-        for job in jobs {
+        if case .failure(let failure) = outcome, failure.endsSession {
+            self.statements.fail(Self.lane, with: outcome)
+        } else {
+            self.statements.passOn(Self.lane)
+        }
+        var own = outcome
+        var start = 0
+        for (job, follower) in members {
             let part = outcome.map { Array($0[start..<start + job.commands.count]) }
             start += job.commands.count
-            if let caller = job.caller { caller.resume(returning: .ended(part)) } else { own = part }
+            if let follower { follower.finish(with: part) } else { own = part }
         }
         return own
     }
@@ -174,23 +160,5 @@ package final class PostgresBatcher: Sendable {
         }
         let rows = try await self.run(each: distinct, in: turn)
         return indices.map { rows[$0] }
-    }
-
-    /// Lets the next caller send.
-    ///
-    /// In an outage all that wait fail too, so that none waits for several timeouts.
-    private func passOn(after outcome: Outcome) {
-        let isOutage = if case .failure(let failure) = outcome { failure.endsSession } else { false }
-        let next = self.state.withLock { state in
-            var jobs = isOutage ? Array(exchange(&state.queue, with: [])) : []
-            state.fill(&jobs, upTo: self.mostCommands)
-            state.isSending = !jobs.isEmpty && !isOutage
-            return jobs
-        }
-        if isOutage {
-            for job in next { job.caller?.resume(returning: .ended(outcome)) }
-        } else {
-            next.first?.caller?.resume(returning: .leads(Array(next.dropFirst())))
-        }
     }
 }

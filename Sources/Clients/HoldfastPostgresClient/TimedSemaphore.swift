@@ -6,10 +6,11 @@ import Synchronization
 
 /// A semaphore for tasks, whose wait has a time limit and ignores cancellation.
 final class TimedSemaphore: Sendable {
+    private typealias Queue = WaiterQueue<CheckedContinuation<Bool, Never>>
+
     private struct State {
         var permits: Int
-        var waiting: [(number: Int, caller: CheckedContinuation<Bool, Never>)] = []
-        var lastNumber = 0
+        var waiting = Queue()
     }
 
     private let state: Mutex<State>
@@ -19,30 +20,24 @@ final class TimedSemaphore: Sendable {
     /// Takes a permit, and returns whether there was one in time.
     func wait(atMost limit: Duration) async -> Bool {
         await withCheckedContinuation { caller in
-            let number = self.state.withLock { state -> Int? in
-                guard state.permits == 0 else {
-                    state.permits -= 1
-                    return nil
-                }
-                state.lastNumber += 1
-                state.waiting.append((state.lastNumber, caller))
-                return state.lastNumber
+            let ticket = self.state.withLock { state -> Queue.Ticket? in
+                guard state.permits > 0 else { return state.waiting.append(caller) }
+                state.permits -= 1
+                return nil
             }
-            guard let number else { return caller.resume(returning: true) }
+            guard let ticket else { return caller.resume(returning: true) }
             DispatchQueue.global().asyncAfter(deadline: .now() + .milliseconds(Int(limit.millisecondsRoundedUp))) {
-                self.state.withLock { state in
-                    state.waiting.firstIndex { $0.number == number }.map { state.waiting.remove(at: $0).caller }
-                }?.resume(returning: false)
+                self.state.withLock { $0.waiting.remove(ticket) }?.resume(returning: false)
             }
         }
     }
 
     /// Gives a permit to the first caller that waits, or keeps it.
     func signal() {
-        self.state.withLock { state -> CheckedContinuation<Bool, Never>? in
-            guard state.waiting.isEmpty else { return state.waiting.removeFirst().caller }
-            state.permits += 1
-            return nil
-        }?.resume(returning: true)
+        let next = self.state.withLock { state in
+            if state.waiting.isEmpty { state.permits += 1 }
+            return state.waiting.popFirst()
+        }
+        next?.resume(returning: true)
     }
 }

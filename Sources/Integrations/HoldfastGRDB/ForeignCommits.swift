@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import GRDB
+import HoldfastCache
 import HoldfastCore
 
 /// A change feed that detects commits of other connections to a SQLite database, in any process.
@@ -13,6 +14,27 @@ struct ForeignCommits: ChangeFeed {
     let clock: any LeaseClock
 
     func changes() async throws -> Changes { Changes(feed: self, version: try await self.version()) }
+
+    /// Lets the service of some caches invalidate the local ones after each commit, until the database is closed or released.
+    func invalidateLocalCaches(of invalidator: TableInvalidator) async throws {
+        let first = try await self.version()
+        invalidator.service?.tasks.add { [weak database = self.database, interval, clock] in
+            var known = first
+            while (try? await clock.sleep(for: interval)) != nil, let database {
+                do {
+                    let version = try await ForeignCommits(database: database, interval: interval, clock: clock)
+                        .version()
+                    if exchange(&known, with: version) != version { invalidator.invalidateLocalCaches() }
+                } catch let error as DatabaseError where error.resultCode == .SQLITE_BUSY {
+                    // Another process is writing. The next check detects its commit.
+                } catch let error as DatabaseError where error.resultCode == .SQLITE_MISUSE {
+                    return
+                } catch {
+                    if !Task.isCancelled { invalidator.invalidateLocalCaches() }
+                }
+            }
+        }
+    }
 
     private func version() async throws -> [String: Int] {
         try await self.database.writeWithoutTransaction { try $0.versions("data_version", includingTemporary: false) }

@@ -13,7 +13,6 @@ public import ServiceLifecycle
 /// ```swift
 /// let pool = try DatabasePool(path: "shop.sqlite")
 /// let database = try await ObservedDatabase(pool, invalidating: [products])
-/// group.addTask { await database.run() }      // notices commits of other processes
 ///
 /// let cheap = try await products.value(for: "cheap", from: database) { db in
 ///     try db.fetchAll(Product.filter(Column("price") < 10))
@@ -34,9 +33,9 @@ public import ServiceLifecycle
 /// selects at most 8 rows by integer keys. String keys, self-joins, SQL requests and `read` depend on the whole table.
 /// A commit that changes more than 64 rows or a primary key is treated as a change of the whole table.
 ///
-/// **Shared caches.** All processes that write must observe the database. If they do, and every cache that reads it is
-/// shared, leave out `run()`: it would invalidate everything at each commit of another process. Do not build a shared
-/// value on a query in a local `Cache`, because another process can store it again from its old entry.
+/// **Other processes.** SQLite does not say what another connection has changed, so its commit invalidates all entries of the
+/// local caches, within ``Configuration/pollInterval``. Shared caches are invalidated by the process that writes; call
+/// ``run()`` if a program writes without observing the database.
 ///
 /// **Not noticed** are changes that bypass GRDB on the observed connection, such as SQLite's C functions or a restored
 /// backup. Call `invalidateAll()` or GRDB's `notifyChanges(in:)` after them. `ATTACH`, `DETACH` and `VACUUM` are
@@ -76,6 +75,8 @@ public final class ObservedDatabase: Sendable {
         self.database = database
         self.invalidator = invalidator
         self.configuration = settings
+        try await ForeignCommits(database: database, interval: settings.pollInterval, clock: settings.clock)
+            .invalidateLocalCaches(of: invalidator)
     }
 
     /// Reads in one transaction, and makes the cache entry that is being loaded depend on the tables that are read.
@@ -121,12 +122,11 @@ public final class ObservedDatabase: Sendable {
         let changes: TableChanges
     }
 
-    /// Detects commits of other processes and connections, until the task is cancelled.
+    /// Makes the commits of other processes and connections invalidate shared caches too, until the task is cancelled.
     ///
     /// The method checks for commits every ``Configuration/pollInterval``. SQLite does not report what another
     /// connection has changed, so each commit of another connection invalidates all entries that were loaded from
-    /// tables. The same happens once when the method starts. If the method does not run, only commits of the observed
-    /// connection invalidate entries.
+    /// tables. The same happens once when the method starts. Local caches need no call.
     public func run() async {
         let feed = ForeignCommits(
             database: self.database,
@@ -201,7 +201,7 @@ extension ObservedDatabase {
         /// other way. A statement that may `REPLACE` rows of a table with a unique index changes the whole table,
         /// because SQLite does not report the rows that it deletes.
         public var tablesByRow: Set<String> = []
-        /// The interval at which ``ObservedDatabase/run()`` checks for commits of other processes and connections.
+        /// The interval of the checks for commits of other processes and connections.
         ///
         /// The default is 1 s. Each check waits until the current write of this process has finished.
         public var pollInterval: Duration = .seconds(1)

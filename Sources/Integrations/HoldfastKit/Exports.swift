@@ -3,6 +3,7 @@
 // Locks and caches, so that one import is enough.
 @_exported public import Holdfast
 @_exported public import HoldfastCache
+@_exported public import HoldfastRuntime
 
 #if Postgres
 @_exported public import HoldfastPostgresKit

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Holdfast
-public import HoldfastCache
+import HoldfastCache
 public import HoldfastCore
 import HoldfastSystem
 public import Logging

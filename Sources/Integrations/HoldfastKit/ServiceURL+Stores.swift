@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Holdfast
-package import HoldfastCache
+import HoldfastCache
 package import HoldfastCore
 import HoldfastFileCache
 import HoldfastRedis

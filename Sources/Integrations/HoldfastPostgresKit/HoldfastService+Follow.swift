@@ -13,6 +13,8 @@ extension HoldfastService {
     /// try holdfast.follow(["products"], invalidating: [products])
     /// ```
     ///
+    /// An entry follows the rows whose ``TableTags`` it has, and without a tag of these tables all of them.
+    ///
     /// This runs a `PostgresChangeFeed` on the connections of the service. Call it in every process, before or after
     /// the start; all calls share one poll. A table that is still missing is watched as soon as a migration has created it.
     ///
@@ -115,7 +117,7 @@ extension HoldfastService {
         )
     }
 
-    /// Invalidates in all processes what is made from followed tables, because no trigger sees `ALTER TABLE`.
+    /// Invalidates in all processes what is made from followed tables, which feeds notice only seconds after `ALTER TABLE`.
     package func invalidateFollowedTables() async throws {
         // A migration in `configure` runs before `follow`.
         let own = self.databases.map { PostgresChangeFeed($0) }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
+import HoldfastCache
 package import HoldfastCore
 import HoldfastPostgres
 import HoldfastPostgresCache

@@ -2,7 +2,7 @@
 
 #if Vapor
 import Fluent
-public import HoldfastCache
+import HoldfastCache
 import HoldfastCore
 import HoldfastPostgresClient
 public import Metrics

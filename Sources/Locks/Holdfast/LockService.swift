@@ -198,21 +198,23 @@ public final class LockService: Sendable {
     /// the lock if the first one has died or detaches it again. For the same reason, a resumed lock outlasts an outage of
     /// the store only for that time. All resumers have the same fencing token.
     ///
-    /// Takes three round trips. If the lock's mode was changed after the grant was saved, the lease has the mode and the
+    /// The lease begins again. To check or end locks without prolonging them, use a ``Reservation``.
+    ///
+    /// Takes four round trips. If the lock's mode was changed after the grant was saved, the lease has the mode and the
     /// fencing token that the store reports.
     ///
     /// - Parameter grant: The grant, as returned by ``Lease/detach()``.
     /// - Returns: The lease of the lock, renewed.
     /// - Throws: ``LockError`` with code ``LockError/Code/lost`` when the lock is no longer held, with code
     ///   ``LockError/Code/timeout`` when another caller has resumed it, or with code ``LockError/Code/invalidArgument``
-    ///   when it was not detached or this service has resumed it.
+    ///   when it was not detached.
     public func resume(_ grant: Grant) async throws -> Lease {
-        Lease(core: try await self.engine.resume(grant, isClaimed: true), engine: self.engine)
+        Lease(core: try await self.engine.resume(grant) { try await self.engine.claim(grant) }, engine: self.engine)
     }
 
     /// Resumes a lock only to renew it and detach it again, which excludes no other caller.
     package func resumeForRenewal(_ grant: Grant) async throws -> Lease {
-        Lease(core: try await self.engine.resume(grant, isClaimed: false), engine: self.engine)
+        Lease(core: try await self.engine.resume(grant) { nil }, engine: self.engine)
     }
 
     // MARK: - For operators

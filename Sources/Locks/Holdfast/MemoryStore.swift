@@ -218,3 +218,9 @@ public final class MemoryStore: LockStore {
         }
     }
 }
+
+extension MemoryStore: HolderRenamingStore {
+    package func renameHolder(of grant: GrantKey, to owner: OwnerID) {
+        self.table.withLock { $0.renameHolder(of: grant, to: owner) }
+    }
+}

@@ -90,6 +90,8 @@ public final class PostgresLockStore: LockStore {
     private static let longestWaitOfRenewal: Duration = .milliseconds(250)
 
     let mailbox: Mailbox
+    /// The run of the server that ``identity()`` has last found, and since when it has been the primary.
+    let primary = Mutex<(node: String, since: Double)?>(nil)
     let abandonedFences: AbandonedFences
     private let commands: WriteBatcher
     /// Renewals and reads do not queue behind other commands.

@@ -5,17 +5,21 @@ import HoldfastRedisClient
 
 extension RedisLockStore: IdentifiableStore {
     package func identity() async -> LockStoreIdentity {
-        let servers =
-            switch self.servers {
-            case .one(let master): await [self.client.runID(on: master.connection)]
-            // All processes learn the same addresses from the cluster.
-            case .cluster(let cluster): (try? await cluster.masters())?.map { Optional("\($0.address)") } ?? []
-            }
+        let servers: [String]
+        var nodes: [String] = []
+        switch self.servers {
+        case .one(let master): servers = await self.client.runID(on: master.connection).map { [$0] } ?? []
+        case .cluster(let cluster):
+            // The addresses are all that 0.7 compares. They depend on the kind of connection, and the ids do not.
+            servers = (try? await cluster.masters())?.map { "\($0.address)" } ?? []
+            nodes = Array(cluster.nodeIDs)
+        }
         return LockStoreIdentity(
             kind: self.capabilities.name,
             scope: self.configuration.scopeOfLocks,
             address: self.configuration.description,
-            servers: servers.compactMap(\.self)
+            servers: servers,
+            nodes: nodes
         )
     }
 }

@@ -109,6 +109,19 @@ final class LockTransaction {
         }
     }
 
+    /// Replaces the description of the owner of a grant.
+    func renameHolder(of key: GrantKey, to owner: OwnerID) throws {
+        let process = owner.process
+        try self.database.run(
+            """
+            UPDATE grants SET host = ?, ownerpid = ?, ownerstarted = ?, program = ?
+            WHERE resource = ? AND high = ? AND low = ?
+            """,
+            binding: [process.host, Int64(process.pid), Int64(bitPattern: process.started), process.program]
+                + Self.values(of: key)
+        )
+    }
+
     /// Changes the mode of a grant, or queues an upgrade to exclusive mode.
     func convert(_ conversion: Conversion) throws -> ConvertReply {
         var entry = try self.settled(conversion.key.resource.name)

@@ -326,3 +326,9 @@ public final class SQLiteLockStore: LockStore, DetachableStore {
         }
     }
 }
+
+extension SQLiteLockStore: HolderRenamingStore {
+    package func renameHolder(of grant: GrantKey, to owner: OwnerID) async throws {
+        try await self.perform { try $0.renameHolder(of: grant, to: owner) }
+    }
+}

@@ -60,7 +60,7 @@ package enum LockList: String, Sendable, CaseIterable {
                     status.waiters.enumerated().map { LockRow(status: status, subject: .waiter($1, index: $0)) }
                 }
             case .blockers:
-                overview.blockers.compactMap { blocker in
+                overview.oldestBlockers.compactMap { blocker in
                     overview.statuses[blocker.resource].map { LockRow(status: $0, subject: .blocker(blocker)) }
                 }
             }

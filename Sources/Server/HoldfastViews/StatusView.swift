@@ -34,7 +34,7 @@ package enum StatusView {
             holder.isAccepting ? "\(holder.mode) (handing over)" : holder.mode.description,
             process?.program ?? "(foreign)",
             process?.host ?? "-",
-            process.map { String($0.pid) } ?? "-",
+            process.map { $0.isDetached ? "detached" : String($0.pid) } ?? "-",
             holder.heldFor.map(DurationText.short) ?? "-",
             // Not every tier tells the rest of a claim's lease.
             holder.remaining.map(DurationText.short) ?? (status.resource.cachePath == nil ? "no end" : "-"),

@@ -118,12 +118,19 @@ package struct WhyView: Sendable {
     }
 
     private func withoutHolder(_ status: ResourceStatus?) -> String {
-        let name = Self.shown(self.name)
-        if let lockDelay = status?.restingFor {
-            return
-                "'\(name)' is blocked for another \(DurationText.short(lockDelay)) by its lock delay, because its holder vanished"
+        guard let lockDelay = status?.restingFor else { return Self.absence(of: self.name) }
+        return "'\(Self.shown(self.name))' is blocked for another \(DurationText.short(lockDelay)) by its lock delay, "
+            + "because its holder vanished"
+    }
+
+    /// Says that a name has no lock, and what else it could stand for.
+    package static func absence(of resource: Resource) -> String {
+        let absence = "No lock named '\(Self.shown(resource))' is held"
+        guard resource.name.contains(where: { $0 == "*" || $0 == "?" }) else {
+            return "\(absence). Rate limits are not shown here."
         }
-        return "'\(name)' is free"
+        return "\(absence). To list the locks that match it as a pattern: holdfast ls "
+            + TerminalText.escaped(ShellText.quoted(resource.name))
     }
 
     private func advice(_ steps: [Step]) -> [String] {
@@ -176,8 +183,13 @@ package struct WhyView: Sendable {
         }
         guard let owner = holder.owner else { return nil }
         if let note = holder.note { return "Its lease is over, but \(TerminalText.escaped(note))." }
-        guard let minimum = MinimumHold.duration(in: owner.process.program) else { return nil }
-        if hasEnded {
+        let isDetached = owner.process.isDetached
+        guard let minimum = MinimumHold.duration(in: owner.process.program) else {
+            return isDetached
+                ? "The lock is detached: no process holds it, and it is meant to stay, as for a reservation or a script. "
+                    + "It ends by itself \(end), unless whoever has its grant renews or releases it." : nil
+        }
+        if hasEnded || isDetached {
             return "Its command has ended, and --at-least keeps the lock so that the job does not run again too soon. "
                 + "It ends by itself \(end)."
         }

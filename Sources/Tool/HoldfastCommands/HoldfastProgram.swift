@@ -35,7 +35,9 @@ package enum HoldfastProgram {
             CommandFailure(ExitStatus.usage, message: "write -- before the command: holdfast \(line)").end()
         }
         await CommandRunner.run {
-            try HoldfastCommand.parseAsRoot(arguments)
+            // The parser would first inspect all other commands, which scripts should not wait for.
+            if arguments.first == "run", let run = try? RunCommand.parse(Array(arguments.dropFirst())) { return run }
+            return try HoldfastCommand.parseAsRoot(arguments)
         } otherwise: { error in
             Self.end(error, arguments: arguments)
         }

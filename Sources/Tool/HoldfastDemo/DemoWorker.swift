@@ -92,7 +92,9 @@ package struct DemoWorker: Sendable {
             try? self.write(isWritten ? .wrote : .refused, generation: generation, token: token, value: 0)
             try? self.write(.leave, generation: generation, token: token, value: 0)
         }
-        let caches = try CacheService(tier: tier, locks: locks)
+        var configuration = CacheServiceConfiguration()
+        configuration.revalidationInterval = nil
+        let caches = try CacheService(configuration: configuration, tier: tier, locks: locks)
         let cache = try caches.sharedCache(Self.cache(self.scratch), of: String.self, keyedBy: String.self) {
             $0.options.timeToLive = Self.freshness
             $0.options.jitter = 0

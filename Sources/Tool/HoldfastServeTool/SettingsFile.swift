@@ -59,6 +59,16 @@ struct SettingsFile {
         guard !text.allSatisfy(\.isWhitespace) else {
             throw CommandFailure(setting: "\(self.path) is empty; write settings into it, or leave --config out")
         }
+        let lines = text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
+        for (index, line) in lines.enumerated() {
+            // YAML takes this character for a part of the name or the value.
+            let syntax = line.prefix { !"#\"'".contains($0) }
+            if syntax.contains("\u{A0}") {
+                throw CommandFailure(
+                    setting: "\(self.path):\(index + 1): this line has a no-break space; use a plain one"
+                )
+            }
+        }
         // The descriptions of these errors quote the file, which can contain a password.
         do {
             let parser = try Parser(yaml: text)
@@ -74,7 +84,9 @@ struct SettingsFile {
         } catch YamlError.scanner(_, let problem, let mark, _), YamlError.parser(_, let problem, let mark, _),
             YamlError.composer(_, let problem, let mark, _)
         {
-            throw CommandFailure(setting: "\(self.path):\(mark.line): this is not valid YAML: \(problem)")
+            let indentation = lines.dropFirst(max(0, mark.line - 1)).first?.prefix(while: \.isWhitespace)
+            let cause = indentation?.contains("\t") == true ? "it is indented with a tab; use spaces" : problem
+            throw CommandFailure(setting: "\(self.path):\(mark.line): this is not valid YAML: \(cause)")
         } catch is YamlError {
             throw CommandFailure(setting: "\(self.path) is not valid YAML; save it as UTF-8 text")
         }

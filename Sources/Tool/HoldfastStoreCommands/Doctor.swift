@@ -14,6 +14,8 @@ package struct Doctor: Sendable {
     package struct Examination: Sendable {
         /// The lines of the output.
         package var findings: [Finding]
+        /// The finding that the store of locks does not work, which is among the others.
+        package var outage: Finding?
         var status = HealthVerdict.Status.critical
     }
 
@@ -44,7 +46,12 @@ package struct Doctor: Sendable {
                 // A store that has reported a problem needs no second message about its latency.
                 let isKnown = latency.severity == .problem && own.contains { $0.severity == .problem }
                 let findings = others + own + (isKnown ? [] : [latency])
-                guard latency.severity != .problem else { return Examination(findings: findings) }
+                guard latency.severity != .problem else {
+                    return Examination(
+                        findings: findings,
+                        outage: isKnown ? own.first { $0.severity == .problem } : latency
+                    )
+                }
                 return await self.judge(locks: service, caches: caches, after: findings)
             }
         } catch let error as LockError {
@@ -52,11 +59,11 @@ package struct Doctor: Sendable {
             if error.code == .storeRefused, store is PostgresLockStore {
                 let own = await Self.diagnose(store)
                 let refusal = Finding(name: "usable", value: "no", severity: .problem, advice: error.message)
-                return Examination(findings: others + own + (own.contains { $0.severity == .problem } ? [] : [refusal]))
+                let cause = own.first { $0.severity == .problem }
+                return Examination(findings: others + own + (cause == nil ? [refusal] : []), outage: cause ?? refusal)
             }
-            return Examination(
-                findings: others + [Finding(name: "reachable", value: "no", severity: .problem, advice: error.message)]
-            )
+            let outage = Finding(name: "reachable", value: "no", severity: .problem, advice: error.message)
+            return Examination(findings: others + [outage], outage: outage)
         }
     }
 
@@ -76,6 +83,18 @@ package struct Doctor: Sendable {
             if isCollecting, .now < end, (try? await Task.sleep(for: .seconds(2))) != nil { continue }
             return Examination(findings: others + Self.findings(of: verdict, after: others), status: verdict.status)
         }
+    }
+
+    /// Gives the verdict while the store of locks does not work, and the processes still report to that of the caches.
+    package func judge(caches: TierOperator?, during examination: Examination) async -> Examination {
+        guard let outage = examination.outage else { return examination }
+        var seen = await Observations.gather(locks: nil, caches: caches)
+        seen.store = .failed(outage.advice ?? "\(outage.name): \(outage.value)")
+        let verdict = HealthVerdict(seen)
+        var judged = examination
+        judged.findings += Self.findings(of: verdict, after: examination.findings)
+        if seen.caches?.value != nil { judged.findings.append(Finding(name: "processes", value: verdict.basis)) }
+        return judged
     }
 
     /// The lines of the verdict, of which only a store that does not work is a `problem`.

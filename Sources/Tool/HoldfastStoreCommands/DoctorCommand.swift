@@ -47,8 +47,9 @@ package struct DoctorCommand<Storage: StoreSource>: StoreCommand {
             try await self.storage.examine(by: doctor)
         }
         let versions = [("holdfast", Release.version)] + Storage.libraries.map { ($0.name, $0.version) }
-        let findings =
-            [Finding(name: "store", value: name)] + found.findings + versions.map { Finding(name: $0, value: $1) }
+        let store = Finding(name: "store", value: name, severity: found.outage == nil ? .ok : .problem)
+        let outageFirst = found.findings.filter { $0 == found.outage } + found.findings.filter { $0 != found.outage }
+        let findings = [store] + outageFirst + versions.map { Finding(name: $0, value: $1) }
         try self.write(findings)
         if findings.contains(where: { $0.severity == .problem }) { throw CommandFailure(ExitStatus.unavailable) }
         guard self.health else { return }

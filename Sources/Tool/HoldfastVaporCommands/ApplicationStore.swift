@@ -9,6 +9,7 @@ import HoldfastViews
 import HoldfastPostgres
 import HoldfastPostgresCache
 import HoldfastPostgresClient
+import HoldfastRuntime
 import HoldfastStoreCommands
 import HoldfastSystem
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
 import HoldfastSystem
+public import HoldfastTiers
 
 /// A codec that stores values as binary property lists.
 public struct PropertyListCacheCodec<Value: Codable & Sendable>: CacheCodec {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Protobuf
-public import HoldfastCache
+public import HoldfastTiers
 public import SwiftProtobuf
 
 /// A codec that stores messages of Protocol Buffers.

@@ -1,21 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastSystem
+import HoldfastTiers
 
 /// A JSON value that encodes itself in another format, or throws if that would change it.
 ///
 /// `{"$binary":"AQI="}` stands for `Data`, `{"$timestamp":"2026-12-21T07:00:00Z"}` for a `Date`, and `{"$double":"nan"}`
 /// for a number that JSON lacks, as in ``MessagePackValue/description``.
 package struct UntypedJSON: Encodable, Sendable {
-    private struct Name: CodingKey {
-        let stringValue: String
-        var intValue: Int? { nil }
-
-        init(stringValue: String) { self.stringValue = stringValue }
-        init?(intValue: Int) { nil }
-    }
-
     /// The depth that the decoders of this module read by default.
     private static let maximumDepth = 128
 
@@ -63,8 +55,10 @@ package struct UntypedJSON: Encodable, Sendable {
 
     private func encode(members: [(name: String, index: Int)], to encoder: any Encoder) throws {
         guard Set(members.map(\.name)).count == members.count else { throw Self.failure("a member appears twice") }
-        var container = encoder.container(keyedBy: Name.self)
-        for (name, index) in members { try container.encode(self.value(at: index), forKey: Name(stringValue: name)) }
+        var container = encoder.container(keyedBy: AnyCodingKey.self)
+        for (name, index) in members {
+            try container.encode(self.value(at: index), forKey: AnyCodingKey(stringValue: name))
+        }
     }
 
     private func value(at index: Int) -> UntypedJSON {

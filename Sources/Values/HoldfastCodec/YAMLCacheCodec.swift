@@ -2,7 +2,7 @@
 
 #if YAML
 import Foundation
-public import HoldfastCache
+public import HoldfastTiers
 import Yams
 
 /// A codec that stores values as YAML, for entries that people read and write.

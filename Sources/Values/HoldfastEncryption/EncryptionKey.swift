@@ -2,7 +2,7 @@
 
 #if Encryption
 import Crypto
-import HoldfastCache
+import HoldfastTiers
 import HoldfastSystem
 
 /// A secret key with the id under which encrypted values name it.

@@ -2,7 +2,7 @@
 
 #if Encryption
 public import HoldfastSystem
-import HoldfastCache
+import HoldfastTiers
 
 /// The text in which people and programs keep the keys of caches: one key a line, and comments after `#`.
 ///

@@ -2,7 +2,7 @@
 
 #if Encryption
 import HoldfastSystem
-import HoldfastCache
+import HoldfastTiers
 import HoldfastCore
 
 /// One line of a file of keys: the id, and in any order algorithm, role, time and secret; or a comment.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Encryption
-public import HoldfastCache
+public import HoldfastTiers
 
 /// Keys for encrypted cache values: the primary key encrypts, and every key decrypts.
 ///

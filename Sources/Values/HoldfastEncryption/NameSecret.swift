@@ -3,7 +3,7 @@
 #if Encryption
 // The keys of swift-crypto 3 are immutable, but not marked as Sendable.
 @preconcurrency import Crypto
-import HoldfastCache
+import HoldfastTiers
 
 /// The secret with which the keys and tags of caches are hashed, by HMAC-SHA-256.
 ///

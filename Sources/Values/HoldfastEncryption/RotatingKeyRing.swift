@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Encryption
-public import HoldfastCache
+public import HoldfastTiers
 import Synchronization
 
 /// A key ring that can be replaced while caches use it.

@@ -108,6 +108,8 @@ final class PostgresDeployment: Deployment {
 
     /// Finds wrong results and sums, and rows that stay for more than ten minutes, besides records of jobs.
     func leftovers(of order: Order) async throws -> [String] {
+        // A cache guards its loads beside its entries, so it does not create the tables of locks.
+        guard order.workloads.contains(where: { $0 != .cache }) else { return [] }
         let wrong = try await self.primary.execute(
             """
             SELECT name FROM holdfast.lock_resources AS r WHERE (holders - num_nonnulls(plain), waiters)

@@ -120,9 +120,11 @@ struct ZooKeeperDeployment: Deployment {
 
     func leftovers(of order: Order) throws -> [String] {
         guard let leader = self.ensemble.leader else { return ["the ensemble has no leader"] }
-        // The records of schedules and of a pause stay, below two nodes.
+        // The records of schedules and of a pause stay, below two nodes, and the clock of writes below the first of those.
         let records = (order.workloads.contains(.schedule) ? 1 : 0) + (order.workloads.contains(.control) ? 2 : 0)
-        let count = try leader.nodeCount - self.nodesAtStart - (records > 0 ? records + 2 : 0)
+        let clock = order.workloads.contains(.cache) ? 1 : 0
+        let parents = records > 0 ? 2 : clock
+        let count = try leader.nodeCount - self.nodesAtStart - records - clock - parents
         let ephemeral = try leader.command("dump").split(separator: "\n").filter { $0.hasPrefix("\t/") }
         return ephemeral.map { "the node \($0.dropFirst()) stays" } + (count > 0 ? ["\(count) nodes stay"] : [])
     }

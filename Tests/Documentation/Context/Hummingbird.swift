@@ -3,6 +3,7 @@
 import Foundation
 import HoldfastCache
 import HoldfastCore
+import HoldfastRuntime
 import Hummingbird
 
 let holdfast: HoldfastService = placeholder()

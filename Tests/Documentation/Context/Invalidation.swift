@@ -2,6 +2,7 @@
 
 import GRDB
 import HoldfastCache
+import HoldfastRuntime
 
 struct Product: Codable, Sendable {
     var name = ""

@@ -2,6 +2,7 @@
 
 import HoldfastCache
 import HoldfastEncryption
+import HoldfastRuntime
 
 struct Product: Codable, Sendable {}
 struct Session: Codable, Sendable {}

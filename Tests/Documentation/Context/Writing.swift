@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastRuntime
 
 struct Order: Codable, Sendable {}
 

@@ -77,7 +77,6 @@ private func interpret(_ reply: RedisReply) {
     _ = try? ScriptReplies.handOver(answer)
     _ = try? ScriptReplies.renewals(reply, count: 3)
     _ = commands.statuses(["x", "y"]).understands(answer)
-    _ = commands.scan("*", from: 0).understands(answer)
     _ = commands.force("x").understands(answer)
     _ = MasterReport(reply)
     switch reply {

@@ -16,6 +16,8 @@ package struct ForwardingTier: CacheTier {
     package var afterRemoval: @Sendable () async throws -> Void = {}
     /// Runs before each invalidation.
     package var beforeInvalidation: @Sendable () async throws -> Void = {}
+    /// Whether `run()` is forwarded; a second service must not run the same tier.
+    package var runsInner = true
     package var timeUncertainty: Duration
     private let inner: any CacheTier
     private let namesInner: Bool
@@ -29,7 +31,7 @@ package struct ForwardingTier: CacheTier {
     package var name: String { "forwarding" }
     package var wrapped: [any CacheTier] { self.namesInner ? [self.inner] : [] }
 
-    package func run() async throws { try await self.inner.run() }
+    package func run() async throws { if self.runsInner { try await self.inner.run() } }
 
     package func read(_ keys: [String], in namespace: String) async throws -> TierReading {
         try await self.beforeRead()

@@ -2,6 +2,7 @@
 
 package import HoldfastCache
 import HoldfastCommands
+import HoldfastOperators
 import HoldfastRedisCache
 package import HoldfastTestSupport
 import HoldfastTesting

@@ -7,6 +7,7 @@ extension CacheServiceConfiguration {
     package static var quiet: CacheServiceConfiguration {
         var configuration = CacheServiceConfiguration()
         configuration.answersOperators = false
+        configuration.revalidationInterval = nil
         return configuration
     }
 }

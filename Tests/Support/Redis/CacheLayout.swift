@@ -2,6 +2,7 @@
 
 package import HoldfastCache
 import HoldfastCore
+import HoldfastOperators
 import HoldfastRedis
 package import HoldfastRedisCache
 import HoldfastTestSupport

@@ -4,7 +4,8 @@ import HoldfastCore
 
 /// How long entries are cached and how they are loaded.
 ///
-/// A cache has default options. A call can replace them for its key, and a loader for the value that it loads.
+/// A cache has default options. A call can change them for its key, and a loader for the value that it loads. What they do
+/// not assign stays as it is, also if they begin with `CacheOptions()`, and their tags are added to the others.
 ///
 /// ```swift
 /// let options = products.options.with { $0.staleIfError = .seconds(3600) }
@@ -97,53 +98,55 @@ public struct CacheOptions: Sendable, Hashable {
     /// How new the result of a read has to be.
     ///
     /// ``Consistency/memory`` by default.
-    public var consistency = Consistency.memory
-    /// How long a value is fresh; `nil` for no limit.
-    public var timeToLive: Duration?
+    public var consistency = Consistency.memory { didSet { self.assigned.insert(.consistency) } }
+    /// How long a value is fresh; assign `nil` for no limit.
+    ///
+    /// 5 minutes by default. That of a cache also ends the entries that an earlier release has stored with a longer one,
+    /// unless their loader or their call has chosen it.
+    public var timeToLive: Duration? = .seconds(5 * 60) { didSet { self.assigned.insert(.timeToLive) } }
     /// How long an entry of a shared cache stays in the memory of a process; `nil` for as long as in the tier.
     ///
     /// After this time the next read asks the tier, and calls the loader only if the tier has no value. Ignored without
     /// a shared tier.
     ///
-    /// A cache with a bus does not need it. To notice a lost message, each process compares its memory with the tier
-    /// every 50 s. On Redis and PostgreSQL that reads about 100 bytes for each entry. Entries of other tiers
-    /// are fetched again at their first use in each minute.
-    public var memoryTimeToLive: Duration?
+    /// A cache does not need it to notice changes; see ``CacheServiceConfiguration/revalidationInterval``.
+    public var memoryTimeToLive: Duration? { didSet { self.assigned.insert(.memoryTimeToLive) } }
     /// The largest fraction by which a time to live is shortened at random, 0 to 0.5, so that entries that were stored
     /// together do not expire together.
-    public var jitter = 0.1
+    public var jitter = 0.1 { didSet { self.assigned.insert(.jitter) } }
     /// How long after its last read an entry stays in memory; `nil` for no limit.
     ///
     /// In a shared cache this applies to the memory of each process. The tier keeps the entry for its time to live.
-    public var idleTimeToLive: Duration?
+    public var idleTimeToLive: Duration? { didSet { self.assigned.insert(.idleTimeToLive) } }
     /// How long the cache remembers that a key has no value (``NotFound``, or `nil` where the value is optional).
     ///
-    /// `nil` for the time to live of a value; zero for not at all.
-    public var negativeTimeToLive: Duration?
+    /// 10 s by default, or ``timeToLive`` if that is shorter. Assign `nil` for the time to live of a value, and zero for
+    /// not at all.
+    public var negativeTimeToLive: Duration? = .seconds(10) { didSet { self.assigned.insert(.negativeTimeToLive) } }
     /// How long an expired value is served at once while it is loaded again in the background.
-    public var staleWhileRevalidate: Duration = .zero
+    public var staleWhileRevalidate: Duration = .zero { didSet { self.assigned.insert(.staleWhileRevalidate) } }
     /// How long an expired value is served when a load fails or takes too long.
-    public var staleIfError: Duration = .zero
+    public var staleIfError: Duration = .zero { didSet { self.assigned.insert(.staleIfError) } }
     /// How long after a failure no other load of the key begins, within ±25 %.
     ///
     /// 100 ms by default.
-    public var errorBackoff: Duration = .milliseconds(100)
+    public var errorBackoff: Duration = .milliseconds(100) { didSet { self.assigned.insert(.errorBackoff) } }
     /// How long a caller waits for a load when there is a stale value; `nil` for until the load ends.
-    public var softTimeout: Duration?
+    public var softTimeout: Duration? { didSet { self.assigned.insert(.softTimeout) } }
     /// How long a load may take.
     ///
     /// 30 s by default.
     ///
     /// After this time its callers get a stale value or an error, and the next caller begins a new load.
     ///
-    /// The timeout of the caller that begins the load applies to the load. A caller that joined it later, has no stale
-    /// value and has more than a tenth of its own timeout left waits for the next load, or begins one. If a tag of the
-    /// load was invalidated before the call, the caller's timeout begins anew with the next load.
-    public var hardTimeout: Duration = .seconds(30)
+    /// The timeout of the caller that begins the load applies to the load. A caller that joins it waits no longer than its
+    /// own timeout; without a stale value and with more than a tenth of that left, it waits for the next load too. If a tag
+    /// of a load was invalidated before the call, the caller's timeout begins anew, once.
+    public var hardTimeout: Duration = .seconds(30) { didSet { self.assigned.insert(.hardTimeout) } }
     /// When entries are loaded again before they expire.
-    public var refreshAhead = RefreshAhead.never
+    public var refreshAhead = RefreshAhead.never { didSet { self.assigned.insert(.refreshAhead) } }
     /// What happens to a load whose last caller has left.
-    public var abandonment = Abandonment.cancel
+    public var abandonment = Abandonment.cancel { didSet { self.assigned.insert(.abandonment) } }
     /// Which callers share one load.
     ///
     /// Ignored without a shared tier and locks.
@@ -160,9 +163,9 @@ public struct CacheOptions: Sendable, Hashable {
     ///
     /// The keys that a batch has waited for are loaded in one batch again. A loader gets `context.stale` only if the
     /// tier still has that value, or is down.
-    public var coordination = Coordination.distributed
+    public var coordination = Coordination.distributed { didSet { self.assigned.insert(.coordination) } }
     /// What a load does when it cannot get its lock, because the tier or the lock service that keeps it fails.
-    public var lockOutage = LockOutage.proceedLocally
+    public var lockOutage = LockOutage.proceedLocally { didSet { self.assigned.insert(.lockOutage) } }
     /// Tags by which entries can be invalidated together.
     ///
     /// Tags that are equal as Swift strings, such as `é` as one scalar and as two, are one tag, also in a shared tier.
@@ -174,14 +177,17 @@ public struct CacheOptions: Sendable, Hashable {
     /// tags afterwards.
     ///
     /// A shared tier remembers an invalidated tag for as long as an entry of the cache can live in any process: the
-    /// longest TTL and stale time that is configured or was lately used, and at least an hour without a configured TTL.
+    /// longest TTL and stale time that is configured or was lately used, and at least an hour for a cache without a limit.
     /// Entries that `holdfast cache` writes without a TTL do not prolong that. A running service then deletes the tag.
     /// If a tag has to go earlier, all older entries with tags are loaded again, and in a directory also those without
     /// tags.
     ///
     /// A remembered tag takes about 250 bytes on Redis and 180 on PostgreSQL. PostgreSQL counts each as 128 bytes
     /// towards `cache_size=`, of which tags get at most half. `PythonCacheTier` keeps each tag for 31 days.
-    public var tags: Set<String> = []
+    public var tags: Set<String> = [] { didSet { self.assigned.insert(.tags) } }
+
+    /// The options that were assigned.
+    var assigned = Assignments()
 
     /// Creates options with default values.
     public init() {}
@@ -249,6 +255,7 @@ public struct CacheOptions: Sendable, Hashable {
     /// - Returns: Whether anything changed.
     mutating func clampLifetime() -> Bool {
         let said = self
+        defer { self.assigned = said.assigned }
         // The comparison is false for a value that is not a number.
         self.jitter = self.jitter > 0 ? min(self.jitter, 0.5) : 0
         self.staleWhileRevalidate = max(.zero, self.staleWhileRevalidate)
@@ -266,14 +273,20 @@ public struct CacheOptions: Sendable, Hashable {
             let isKept = max(self.staleWhileRevalidate, self.staleIfError) > .zero
             self.timeToLive = max(isKept ? .nanoseconds(1) : .zero, ttl)
         } else {
-            // An entry that never expires is never stale.
-            (self.refreshAhead, self.staleWhileRevalidate, self.staleIfError) = (.never, .zero, .zero)
+            self.dropStaleTimes()
         }
         return self != said || self.timeToLive == .zero
     }
 
+    /// Follows the loss of the time to live, because an entry that never expires is never stale.
+    mutating func dropStaleTimes() {
+        self.refreshAhead = .never
+        self.staleWhileRevalidate = .zero
+        self.staleIfError = .zero
+    }
+
     /// Validates tags.
-    static func check(_ tags: some Collection<String>) throws(CacheError) {
+    package static func check(_ tags: some Collection<String>) throws(CacheError) {
         guard tags.count <= CacheLimits.maximumTags else {
             throw CacheError(.invalidArgument, "an entry must have at most \(CacheLimits.maximumTags) tags")
         }

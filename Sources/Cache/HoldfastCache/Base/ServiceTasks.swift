@@ -8,8 +8,8 @@ import Synchronization
 /// To wake another thread takes longer than a whole load whose loader does not suspend, so a task can begin on the thread
 /// that adds it. `Task.immediate` would have the task-local values of the caller, and a detached task would lack those of
 /// the service. The caller therefore lends its thread to a *starter*: a parked task of the service that adds the child.
-final class ServiceTasks: Sendable {
-    typealias Job = @concurrent @Sendable () async -> Void
+package final class ServiceTasks: Sendable {
+    package typealias Job = @concurrent @Sendable () async -> Void
 
     /// The limit for loads and the number of caches bound it.
     private let queue = AsyncStream<Job>.makeStream(bufferingPolicy: .unbounded)
@@ -19,7 +19,7 @@ final class ServiceTasks: Sendable {
     ///
     /// - Returns: `false` if the service has stopped.
     @discardableResult
-    func add(_ job: @escaping Job) -> Bool {
+    package func add(_ job: @escaping Job) -> Bool {
         if case .enqueued = self.queue.continuation.yield(job) { true } else { false }
     }
 

@@ -71,7 +71,7 @@ final class BusPort: Sendable {
     ///   - origin: The number of this process on the bus.
     ///   - tier: The tier whose changes are sent and received; `nil` for those of all tiers.
     ///   - host: Clock and timers of the cache service.
-    init(_ bus: any CacheBus, origin: UInt64, about tier: (any CacheTier)?, host: GuardedService.Host) {
+    init(_ bus: any CacheBus, origin: UInt64, about tier: (any CacheTier)?, host: ServiceWithBreaker.Host) {
         self.bus = bus
         self.batching = bus as? any BatchingBus
         self.clock = host.clock
@@ -129,6 +129,7 @@ final class BusPort: Sendable {
             subscription.cancel()
             input.finish()
             self.listening.store(false, ordering: .relaxed)
+            self.wakeSenders()
         }
         await withDiscardingTaskGroup { group in
             group.addTask { await self.send() }
@@ -154,16 +155,23 @@ final class BusPort: Sendable {
     /// - Returns: `false` if the wait has ended early, although the bus is not known to be down.
     func awaitRemovals(of namespace: String, for limit: Duration) async -> Bool {
         let queued = self.removalCounts(of: namespace).queued
-        let end = self.clock.instant(of: self.clock.now.after(limit))
-        while self.isListening {
+        let end = self.clock.now.after(limit)
+        while self.isListening || self.isConnecting {
             let event = Wakeup()
+            var isRunning = false
             let mustWait = self.state.withLock { state in
                 guard state.sendError == nil, state.sent[namespace] ?? 0 < queued else { return false }
                 state.senders.append(event)
+                isRunning = self.isListening
                 return true
             }
             guard mustWait else { break }
-            if await event.wait(until: end, on: self.clock.sleeper) == .signal { continue }
+            // The timers of the service cost far less than a sleep, but fire only while it runs.
+            let reasons =
+                isRunning
+                ? await self.timers.wait(for: event, until: end)
+                : await event.wait(until: self.clock.instant(of: end), on: self.clock.sleeper)
+            if reasons == .signal { continue }
             self.state.withLock { $0.senders.removeAll { $0 === event } }
             return false
         }
@@ -240,6 +248,7 @@ final class BusPort: Sendable {
             case .interrupted:
                 self.listening.store(false, ordering: .relaxed)
                 self.state.withLock { $0.isConnecting = false }
+                self.wakeSenders()
                 onUpdate(.messagesLost(.interruption))
             case .message(let bytes):
                 guard let message = BusMessage(bytes) else {

@@ -16,11 +16,11 @@ public import ServiceLifecycle
 /// `HoldfastService.follow(_:invalidating:tags:)` runs one as a part of a service. While the feed does not work or is
 /// more than 10 s behind, the services of its caches report ``CachePart/feed``.
 ///
-/// Entries need the tags of ``TableTags``. When the feed begins, and after each interruption, all entries with such tags
-/// are invalidated, because changes before that may have been missed.
+/// An entry follows the tables or rows whose ``TableTags`` it has; without a tag of a followed table, it follows them all.
+/// When the feed begins, and after each interruption, all entries are invalidated, because changes may have been missed.
 ///
-/// With `PostgresChangeFeed`, the processes of a shared cache elect one that invalidates for all. It goes on from a stored
-/// position, so such a cache keeps its entries unless changes were lost.
+/// A `PostgresChangeFeed` goes on from its position instead, so caches keep their entries unless changes were lost. The
+/// processes of a shared cache elect one that invalidates for all, and store that position.
 ///
 /// Otherwise, while 128 invalidations of a shared cache wait for a tier that works, a change of a row invalidates all rows of its table.
 public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
@@ -57,7 +57,11 @@ public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
     ) {
         self.init(
             feed,
-            invalidator: TableInvalidator(caches, tags: tags),
+            invalidator: TableInvalidator(
+                caches,
+                following: (feed as? any ResumableChangeFeed)?.tables ?? [],
+                tags: tags
+            ),
             clock: clock,
             onInterruption: onInterruption
         )
@@ -92,16 +96,17 @@ public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
         let health = FeedHealth(clock: self.clock)
         self.invalidator.report(health)
         defer { self.invalidator.report(nil) }
+        let progress = ChangeLogFollower.Progress()
         repeat {
             try? await self.pauses.retrying(
                 sleep: { try await self.clock.sleep(for: $0) },
-                { try await self.followOnce(reportingTo: health) }
+                { try await self.followOnce(after: progress, reportingTo: health) }
             )
         } while (try? await self.clock.sleep(for: self.pauses.base)) != nil
     }
 
     /// Follows one subscription, and throws if the feed has not worked.
-    private func followOnce(reportingTo health: FeedHealth) async throws {
+    private func followOnce(after progress: ChangeLogFollower.Progress, reportingTo health: FeedHealth) async throws {
         health.begin(.source)
         var (hasWorked, failure): (Bool, (any Error)?) = (false, nil)
         do {
@@ -117,6 +122,7 @@ public struct ChangeFeedInvalidator<Feed: ChangeFeed>: Sendable {
                     invalidator: self.invalidator,
                     onInterruption: self.onInterruption,
                     health: health,
+                    progress: progress,
                     clock: self.clock
                 ).run(from: position)
             } else {

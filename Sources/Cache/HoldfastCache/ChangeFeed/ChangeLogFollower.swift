@@ -1,11 +1,17 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import Synchronization
 
 /// One subscription to a ``ResumableChangeFeed``: polls once for all its caches.
 ///
 /// A shared cache gets the changes through its ``ElectedReader``, and any other one directly.
 struct ChangeLogFollower: Sendable {
+    /// The position up to which this process has invalidated the caches without an elected reader; it outlasts a subscription.
+    final class Progress: Sendable {
+        fileprivate let position = Mutex<FeedPosition?>(nil)
+    }
+
     /// The pause between two reads while other processes read for all caches.
     private static let standbyInterval: Duration = .seconds(1)
     /// The pause between two steps that keep the tables watched.
@@ -15,6 +21,7 @@ struct ChangeLogFollower: Sendable {
     let invalidator: TableInvalidator
     let onInterruption: @Sendable ((any Error)?) -> Void
     let health: FeedHealth
+    let progress: Progress
     let clock: any LeaseClock
 
     /// Follows the log from a position, until it fails or the task is cancelled.
@@ -57,10 +64,15 @@ struct ChangeLogFollower: Sendable {
     private func poll(from start: FeedPosition, for readers: [ElectedReader]) async throws {
         let elected = readers.map(\.cache)
         let readsForItself = elected.isEmpty || elected.count < self.invalidator.cacheCount
-        self.invalidator.catchUp(except: elected)
+        var missed = TableChanges.unknown
+        if readsForItself, let last = self.progress.position.withLock({ $0 }), last.source == start.source {
+            missed = try await self.read(after: last).changes
+        }
+        self.invalidator.catchUp(with: missed, except: elected)
         var position = start
         var nextRead = self.clock.now + Self.standbyInterval
         while true {
+            self.progress.position.withLock { [position] in $0 = position }
             self.health.finish(.source)
             while !readsForItself, !readers.contains(where: \.isReading), self.clock.now < nextRead {
                 try await self.clock.sleep(for: self.log.pollInterval)

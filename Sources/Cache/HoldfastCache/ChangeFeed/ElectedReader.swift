@@ -44,7 +44,7 @@ final class ElectedReader: Sendable {
     /// How long a renewal waits for the bus.
     private static let busTimeout: Duration = .milliseconds(500)
 
-    let cache: any ErasedCache
+    let cache: CacheCore
     private let tierClient: TierClient
     private let bus: BusPort
     private let follower: ChangeLogFollower
@@ -55,9 +55,9 @@ final class ElectedReader: Sendable {
     /// Returns `nil` if the processes of a cache cannot rely on one of them.
     ///
     /// That takes a bus, and one tier for all in which Holdfast may keep a record.
-    init?(of cache: any ErasedCache, at position: FeedPosition, in follower: ChangeLogFollower) {
+    init?(of cache: CacheCore, at position: FeedPosition, in follower: ChangeLogFollower) {
         guard let tierClient = cache.tierClient, let bus = tierClient.bus,
-            !tierClient.tier.traits.servers.contains(where: \.hasForeignKeys)
+            !tierClient.hasForeignKeys
         else { return nil }
         self.cache = cache
         self.tierClient = tierClient
@@ -93,6 +93,8 @@ final class ElectedReader: Sendable {
 
     /// Takes the next changes, which memory follows at once if this process reads.
     func add(_ batch: FeedBatch) {
+        var batch = batch
+        batch.changes = self.cache.followed.narrowing(batch.changes, tags: self.tags)
         let isReading = self.state.withLock { state in
             state.inbox.position = batch.position
             if state.isReading { state.inbox.changes.formUnion(batch.changes) }

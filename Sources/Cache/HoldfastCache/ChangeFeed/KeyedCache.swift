@@ -19,8 +19,8 @@ extension Cache: KeyedCache {
     /// - Parameter tags: Returns the tags of a key.
     @_documentation(visibility: internal)
     public func addTags(_ tags: @escaping @Sendable (Key) -> Set<String>) {
-        self.keyTags.add(tags)
-        self.invalidateMemory()
+        self.typed.keyTags.add(tags)
+        self.core.invalidate(.all, generation: .max, from: .thisProcess)
     }
 }
 

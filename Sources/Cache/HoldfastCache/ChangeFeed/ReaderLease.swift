@@ -17,7 +17,7 @@ struct ReaderLease: Sendable {
     /// How long a record outlasts its last reader.
     private static let recordLife: Duration = .seconds(7 * 24 * 60 * 60)
 
-    private let tier: GuardedTier
+    private let tier: TierWithBreaker
     private let clock: any LeaseClock
     private let candidate: String
     private var version: UInt64?
@@ -27,10 +27,10 @@ struct ReaderLease: Sendable {
     private(set) var record = Record()
     /// Until when another process is relied on.
     private(set) var end: ContinuousClock.Instant
-    /// How many new positions were seen that this process has not just written: those of others, or of a restored tier.
+    /// How many new positions were seen that this process has not just written: those of others, and those that a restored tier has or lacks.
     private(set) var foreignPositions = 0
 
-    init(for candidate: String, in tier: GuardedTier, clock: any LeaseClock) {
+    init(for candidate: String, in tier: TierWithBreaker, clock: any LeaseClock) {
         self.candidate = candidate
         self.tier = tier
         self.clock = clock
@@ -44,8 +44,10 @@ struct ReaderLease: Sendable {
         let reading = try await self.tier.probe { try await $0.read([key], in: ClaimRecords.namespace, for: .lookup) }
         let entry = reading.entries.first ?? .absent
         let known = [self.record.position?.cursor, self.sentCursor.take()]
+        let hadPosition = self.record.position != nil
         self.record = entry.payload.flatMap { try? JSONCacheCodec<Record>().decode($0[...]) } ?? Record()
-        if let cursor = self.record.position?.cursor, !known.contains(cursor) { self.foreignPositions += 1 }
+        // A backup can be from before the record.
+        if self.record.position.map({ !known.contains($0.cursor) }) ?? hadPosition { self.foreignPositions += 1 }
         if self.record.reader == nil || self.record.reader == self.candidate {
             self.end = self.clock.now
         } else if entry.version != self.version {

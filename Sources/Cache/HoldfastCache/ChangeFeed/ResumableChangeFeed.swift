@@ -2,6 +2,9 @@
 
 /// A feed that keeps its changes for a while, so that any process can go on from the position of another one.
 package protocol ResumableChangeFeed: Sendable {
+    /// The tables that the feed was told to watch, written as in SQL; it may report others too.
+    var tables: [String] { get }
+
     /// Prepares the database for one subscription.
     func openLog() async throws -> any ChangeLog
 }

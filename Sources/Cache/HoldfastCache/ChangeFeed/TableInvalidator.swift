@@ -16,8 +16,10 @@ package final class TableInvalidator: Sendable {
     ///
     /// - Parameters:
     ///   - caches: The caches.
+    ///   - tables: The tables that they follow; none if that may be any.
     ///   - tags: The tags of their entries.
-    package init(_ caches: [any TaggedCache], tags: TableTags) {
+    package init(_ caches: [any TaggedCache], following tables: [String] = [], tags: TableTags) {
+        for case let cache as any OwnTaggedCache in caches { cache.follow(tables, tags: tags) }
         self.targets = caches.map { Target($0) }
         self.tags = tags
     }
@@ -25,7 +27,7 @@ package final class TableInvalidator: Sendable {
     var cacheCount: Int { self.targets.count }
 
     /// The caches that are not of a user's type.
-    var ownCaches: [any ErasedCache] { self.targets.compactMap(\.own) }
+    var ownCaches: [CacheCore] { self.targets.compactMap(\.own) }
 
     /// Shows a feed to the services of the caches; `nil` at its end.
     func report(_ health: FeedHealth?) {
@@ -45,9 +47,9 @@ package final class TableInvalidator: Sendable {
         }
     }
 
-    /// Invalidates all that may have been committed before a subscription.
-    func catchUp(except others: [any ErasedCache] = []) {
-        self.invalidate(.unknown, except: others)
+    /// Invalidates what was committed before a subscription.
+    func catchUp(with changes: TableChanges = .unknown, except others: [CacheCore] = []) {
+        self.invalidate(changes, except: others)
         for cache in self.ownCaches where !others.contains(where: { $0 === cache }) {
             cache.feeds[self.id] = nil
         }
@@ -58,7 +60,7 @@ package final class TableInvalidator: Sendable {
     /// A local cache is found when its loader reads the tables. The entries of a shared one outlive this process, and
     /// are made by others, so it must be named.
     package func uncoveredCache(of loader: RunningLoader, mayBeFound: Bool) -> String? {
-        guard let cache = loader.cache as? any ErasedCache else { return nil }
+        let cache = loader.core
         let isCovered = mayBeFound && !cache.isShared || self.targets.contains { $0.own === cache }
         return isCovered ? nil : cache.name
     }
@@ -67,15 +69,25 @@ package final class TableInvalidator: Sendable {
     package func invalidate(_ changes: TableChanges) { self.invalidate(changes, except: []) }
 
     /// Does the same, but for caches that learn of the changes in another way.
-    func invalidate(_ changes: TableChanges, except others: [any ErasedCache]) {
+    func invalidate(_ changes: TableChanges, except others: [CacheCore]) {
         guard !changes.isEmpty else { return }
         let tags = self.tags.invalidated(by: changes)
         for target in self.targets where !others.contains(where: { $0 === target.own }) {
-            let own = target.isBehind(with: tags.count) ? self.tags.invalidated(by: changes.ofWholeTables) : tags
+            var own = tags
+            if let cache = target.own, cache.isShared {
+                own = self.tags.invalidated(by: cache.followed.narrowing(changes, tags: self.tags))
+            }
+            if target.isBehind(with: own.count) { own = self.tags.invalidated(by: changes.ofWholeTables) }
             target.invalidate(own, orAll: self.tags.anyChange)
         }
         for tag in tags { self.dependents.invalidate(tag: tag, from: .thisProcess) }
     }
+
+    /// Invalidates all entries of the local caches, for changes of which other processes tell the shared ones.
+    package func invalidateLocalCaches() { self.invalidate(.unknown, except: self.ownCaches.filter(\.isShared)) }
+
+    /// The service of the caches; `nil` without one of this module.
+    package var service: CacheService? { self.ownCaches.first?.service }
 
     /// Waits until shared tiers have invalidated what was made from changed tables.
     ///
@@ -102,12 +114,12 @@ private final class Target: Sendable {
     private static let maximumNew = 512
 
     let cache: any TaggedCache
-    let own: (any ErasedCache)?
+    let own: CacheCore?
     private let waiting = Mutex<[String: ScheduledInvalidation]>([:])
 
     init(_ cache: any TaggedCache) {
         self.cache = cache
-        self.own = (cache as? any OwnTaggedCache)?.erased
+        self.own = (cache as? any OwnTaggedCache)?.core
     }
 
     /// Whether rows change faster than the tier takes their invalidations.

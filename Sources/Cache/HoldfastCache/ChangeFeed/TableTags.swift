@@ -4,8 +4,8 @@ import HoldfastCore
 
 /// The tags by which cache entries are invalidated when tables change.
 ///
-/// Entries that are loaded by `value(for:from:fetch:)` get them by themselves. For other
-/// entries, set them in the options or in the loader:
+/// Entries that are loaded by `value(for:from:fetch:)` get them by themselves. An entry without them follows all tables of
+/// its cache. To spare it the changes of other rows, set them in the options or in the loader:
 ///
 /// ```swift
 /// let product = try await products.value(for: 42) { context in
@@ -37,10 +37,23 @@ public struct TableTags: Sendable, Hashable {
     /// - Parameters:
     ///   - id: The primary key of the row. In SQLite it must be the rowid.
     ///   - table: The name of the table.
-    /// - Returns: Three tags.
+    /// - Returns: Three tags, and a fourth if the key is an unusual spelling of a number or a UUID, such as `0042`.
     public func row(_ id: some CustomStringConvertible, of table: String) -> Set<String> {
         let table = TableName.canonical(table)
-        return [self.anyChange, self.tag(of: table, row: "*"), self.tag(of: table, row: id.description)]
+        let rows = ["*", id.description, Self.usualSpelling(of: id.description)]
+        return Set([self.anyChange] + rows.map { self.tag(of: table, row: $0) })
+    }
+
+    /// Returns a key as a database prints the number or the UUID for which it takes that key; otherwise as it is.
+    private static func usualSpelling(of id: String) -> String {
+        let bare = id.filter { !$0.isWhitespace && $0 != "_" }
+        let digits = bare.filter { !"{-}".contains($0) }
+        if digits.utf8.count == 32, digits.allSatisfy(\.isHexDigit) {
+            var uuid = digits == digits.uppercased() ? digits : digits.lowercased()
+            for offset in [20, 16, 12, 8] { uuid.insert("-", at: uuid.index(uuid.startIndex, offsetBy: offset)) }
+            return uuid
+        }
+        return (Int64(bare) ?? Double(bare).flatMap(Int64.init(exactly:))).map(String.init) ?? id
     }
 
     // MARK: - Invalidated tags
@@ -64,6 +77,12 @@ public struct TableTags: Sendable, Hashable {
             }
         }
         return tags
+    }
+
+    /// The two tags of which each entry that is made from a table has one.
+    func ofWholeTable(_ name: String) -> [String] {
+        let table = TableName.canonical(name)
+        return [self.tag(of: table), self.tag(of: table, row: "*")]
     }
 
     /// The tag of all entries that are made from tables.

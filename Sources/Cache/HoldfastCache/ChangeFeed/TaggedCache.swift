@@ -23,11 +23,18 @@ public protocol TaggedCache: AnyObject, Sendable {
 
 /// The caches of this module, whatever their keys and values are.
 protocol OwnTaggedCache {
-    var erased: any ErasedCache { get }
+    var core: CacheCore { get }
+
+    /// Makes all entries follow tables, and removes those in memory, which do not.
+    func follow(_ tables: [String], tags: TableTags)
 }
 
 extension Cache: TaggedCache, OwnTaggedCache {
-    var erased: any ErasedCache { self }
+    func follow(_ tables: [String], tags: TableTags) {
+        self.core.followed.add(tables, tags: tags)
+        self.typed.keyTags.noteFollowedTables()
+        self.core.invalidate(.all, generation: .max, from: .thisProcess)
+    }
 
     /// Invalidates a tag before it returns.
     ///
@@ -47,7 +54,7 @@ extension Cache: TaggedCache, OwnTaggedCache {
 }
 
 extension AsyncCache {
-    var erased: any ErasedCache { self.memory }
+    func follow(_ tables: [String], tags: TableTags) { self.memory.follow(tables, tags: tags) }
 
     /// Invalidates a tag in this process before it returns, and in all others in a task of the cache service.
     ///
@@ -58,7 +65,7 @@ extension AsyncCache {
     public func beginInvalidation(of tag: String) throws(CacheError) -> ScheduledInvalidation? {
         guard let shared = self.shared else { return self.memory.beginInvalidation(of: tag) }
         try CacheLimits.check(.tag(tag), in: self.name)
-        guard self.memory.service.state.withLock({ $0.phase != .stopped }) else {
+        guard self.core.service.state.withLock({ $0.phase != .stopped }) else {
             self.memory.invalidate(tag: tag)
             throw CacheError(.notRunning, "the cache service has stopped")
         }

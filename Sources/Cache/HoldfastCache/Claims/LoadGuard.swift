@@ -54,7 +54,7 @@ final class LoadGuard: Sendable {
     private let state = Mutex(State())
 
     /// Creates the guard of an operation; `nil` if each process loads for itself.
-    init?(for cache: any ErasedCache, options: CacheOptions, budget: TimeoutBudget) {
+    init?(for cache: CacheCore, options: CacheOptions, budget: TimeoutBudget) {
         guard let tierClient = cache.tierClient, let locator = cache.service.claims,
             options.coordination == .distributed, tierClient.hasLoadGuard
         else { return nil }
@@ -75,7 +75,7 @@ final class LoadGuard: Sendable {
         )
     }
 
-    private var tier: GuardedTier { self.context.tierClient.tier }
+    private var tier: TierWithBreaker { self.context.tierClient.tier }
     private var timers: CacheTimers { self.context.service.timers }
     private var now: Int64 { self.context.service.clock.now }
     private var isInTier: Bool { self.context.tierClient.loadLocks == nil }
@@ -90,13 +90,13 @@ final class LoadGuard: Sendable {
     }
 
     /// Calls the store; a lock service has a breaker of its own, and may work while the tier is down.
-    private func ask<Answer: Sendable>(
+    private func request<Answer: Sendable>(
         _ kind: TierCall,
         call: @escaping @Sendable (any ClaimStore) async throws -> Answer
     ) async throws -> Answer {
         let store = self.store
         guard self.isInTier else { return try await call(store) }
-        return try await self.tier.ask(kind, by: self.context.claimBudget) { _ in try await call(store) }
+        return try await self.tier.request(kind, by: self.context.claimBudget) { _ in try await call(store) }
     }
 
     // MARK: - Claiming
@@ -114,17 +114,17 @@ final class LoadGuard: Sendable {
         self.state.withLock { $0.start = $0.start ?? requests.first?.readAt }
         var answers: [Claim] = []
         for batch in requests.batches {
-            let dismissed = await self.dismissals(of: batch)
-            var claims = await self.claim(batch: batch.filter { dismissed[$0.key] == nil })[...]
+            let alone = await self.keysToLoadAlone(among: batch)
+            var claims = await self.claim(batch: batch.filter { alone[$0.key] == nil })[...]
             answers += batch.map { request in
-                dismissed[request.key].map { .alone(after: $0) } ?? claims.removeFirst()
+                alone[request.key].map { .alone(after: $0) } ?? claims.removeFirst()
             }
         }
         return answers
     }
 
     /// Returns the keys for which further waiting would only make the processes load one after the other.
-    private func dismissals(of requests: [ClaimRequest]) async -> [String: ClaimOutcome] {
+    private func keysToLoadAlone(among requests: [ClaimRequest]) async -> [String: ClaimOutcome] {
         guard !self.context.requiresClaim, let start = self.state.withLock({ $0.waits > 0 ? $0.start : nil }) else {
             return [:]
         }
@@ -134,7 +134,7 @@ final class LoadGuard: Sendable {
         let keys = requests.map(\.key).filter { outcomes[$0] == nil && !self.claimant.mayHold($0) }
         guard !keys.isEmpty else { return outcomes }
         let waited = Duration.nanoseconds(self.now - start)
-        let found = try? await self.ask(.read) {
+        let found = try? await self.request(.read) {
             try await $0.outcomes(of: keys, in: self.claimant.namespace, within: waited)
         }
         for (key, outcome) in zip(keys, found ?? []) { outcomes[key] = outcome }
@@ -163,7 +163,7 @@ final class LoadGuard: Sendable {
         guard !requests.isEmpty else { return }
         let replies: [ClaimReply]
         do {
-            replies = try await self.ask(.conditionalChange) { store in
+            replies = try await self.request(.conditionalChange) { store in
                 self.claimant.willRequest(requests.map(\.key))
                 return try await store.claim(requests, for: self.claimant)
             }
@@ -227,7 +227,7 @@ final class LoadGuard: Sendable {
                 guard reasons.isDisjoint(with: [.signal, .cancelled]), self.now < nextRead else { return }
             }
             let poll = self.pollInterval
-            let lease = try? await self.ask(.read) { try await $0.watch(awaited, for: self.claimant) }
+            let lease = try? await self.request(.read) { try await $0.watch(awaited, for: self.claimant) }
             guard let lease else { return }
             pause = max(Self.shortestPoll, min(lease, poll))
         }
@@ -254,7 +254,7 @@ final class LoadGuard: Sendable {
         if !self.state.withLock({ $0.wasTold }) { self.wakeOtherProcesses(waitingFor: keys) }
     }
 
-    /// Sends the news of loads with a version that replaces nothing.
+    /// Announces loads with a version that replaces nothing.
     private func wakeOtherProcesses(waitingFor keys: [String]) {
         for key in keys { self.context.tierClient.publish(.refreshed(key: key, version: 1)) }
     }
@@ -262,7 +262,7 @@ final class LoadGuard: Sendable {
     // MARK: - Ending
 
     /// Writes loaded values, which ends their claims if those are beside the entries.
-    func write(_ writes: [TierWrite]) async throws -> [TierWriteReply] {
+    func write(_ writes: [TierWrite]) async throws -> [Result<TierWriteReply, any Error>] {
         let replies = try await self.store.write(writes, in: self.claimant.namespace)
         for (write, reply) in zip(writes, replies) where reply.isAwaited { self.claimant.noteWaiter(for: write.key) }
         return replies.map(\.write)
@@ -312,10 +312,13 @@ final class LoadGuard: Sendable {
         for key in keys { self.claimant.note(nil, for: key) }
         self.scheduleRenewal()
         @Sendable func end() async throws {
-            let awaited = try await self.store.end(keys, for: self.claimant, with: outcome)
-            self.wakeOtherProcesses(waitingFor: awaited + self.claimant.takeAwaitedKeys())
-            // Another operation of this process may wait.
-            for key in keys { self.context.tierClient.watches.notify(key, version: 0, isChange: false) }
+            // Also after an error, which may be that of one server.
+            defer {
+                self.wakeOtherProcesses(waitingFor: self.claimant.takeAwaitedKeys())
+                // Another batch of this process may wait.
+                for key in keys { self.context.tierClient.watches.notify(key, version: 0, isChange: false) }
+            }
+            self.wakeOtherProcesses(waitingFor: try await self.store.end(keys, for: self.claimant, with: outcome))
         }
         if !self.isInTier || self.context.isTierUp, (try? await end()) != nil { return }
         // After a short outage, nobody should have to wait for the end of the lease.

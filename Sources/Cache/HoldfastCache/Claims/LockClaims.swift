@@ -30,11 +30,11 @@ final class LockClaims: ClaimStore {
         var event: Wakeup?
     }
 
-    private let locks: GuardedLocks
+    private let locks: LocksWithBreaker
     private let context: ClaimContext
     private let state = Mutex(State())
 
-    init(in locks: GuardedLocks, context: ClaimContext) {
+    init(in locks: LocksWithBreaker, context: ClaimContext) {
         self.locks = locks
         self.context = context
     }

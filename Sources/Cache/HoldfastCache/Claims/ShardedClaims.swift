@@ -15,23 +15,10 @@ struct ShardedClaims: TierClaimStore {
         self.locators.allSatisfy { $0.store.endOfClaim == .messageOfHolder } ? .messageOfHolder : .none
     }
 
-    /// A shard that is down affects only its own keys.
     func claim(_ requests: [ClaimRequest], for claimant: Claimant) async throws -> [ClaimReply] {
-        let positions = self.tier.positions(of: requests.map(\.key), in: claimant.namespace)
-        let results = await self.tier.callAll(positions.keys) { _, shard in
-            try await self.locators[shard].store.claim(
-                positions[shard, default: []].map { requests[$0] },
-                for: claimant
-            )
+        try await self.replies(to: requests, in: claimant.namespace, keyedBy: \.key, failure: ClaimReply.unknown) {
+            try await $0.claim($1, for: claimant)
         }
-        if let first = results[0], case .failure(let error) = first { throw error }
-        var replies = requests.map { _ in ClaimReply.held(by: nil) }
-        for (shard, result) in results {
-            for (index, position) in positions[shard, default: []].enumerated() {
-                do { replies[position] = try result.get()[index] } catch { replies[position] = .unknown(error) }
-            }
-        }
-        return replies
     }
 
     func renew(_ keys: [String], for claimant: Claimant) async throws {
@@ -48,15 +35,17 @@ struct ShardedClaims: TierClaimStore {
     }
 
     func write(_ writes: [TierWrite], in namespace: String) async throws -> [ClaimedWriteReply] {
-        try await self.tier.collect(writes, in: namespace, keyedBy: \.key) { shard, writes in
-            try await self.locators[shard].store.write(writes, in: namespace)
+        try await self.replies(to: writes, in: namespace, keyedBy: \.key, failure: ClaimedWriteReply.init) {
+            try await $0.write($1, in: namespace)
         }
     }
 
     func end(_ keys: [String], for claimant: Claimant, with outcome: ClaimOutcome) async throws -> [String] {
         do {
-            return try await self.collect(keys, in: claimant.namespace) {
-                try await $0.end($1, for: claimant, with: outcome)
+            return try await self.collect(keys, in: claimant.namespace) { store, keys in
+                // The error of another shard must not hide these waiters.
+                for key in try await store.end(keys, for: claimant, with: outcome) { claimant.noteWaiter(for: key) }
+                return []
             }
         } catch let error as CacheError where (error.underlying as? ShardOutage).map({ $0.cause == nil }) == true {
             // The shard is known to be down, so a repetition for each of its keys would be in vain.
@@ -66,6 +55,32 @@ struct ShardedClaims: TierClaimStore {
 
     func outcomes(of keys: [String], in namespace: String, within time: Duration) async throws -> [ClaimOutcome?] {
         try await self.collect(keys, in: namespace) { try await $0.outcomes(of: $1, in: namespace, within: time) }
+    }
+
+    /// Returns a reply for each item, so that a shard that is down affects only its own keys.
+    ///
+    /// - Throws: The error of the first shard, which is that of the whole tier.
+    private func replies<Item: Sendable, Reply: Sendable>(
+        to items: [Item],
+        in namespace: String,
+        keyedBy key: (Item) -> String,
+        failure: (any Error) -> Reply,
+        call: @escaping @Sendable (any TierClaimStore, [Item]) async throws -> [Reply]
+    ) async throws -> [Reply] {
+        let positions = self.tier.positions(of: items.map(key), in: namespace)
+        let results = await self.tier.callAll(positions.keys) { _, shard in
+            try await call(self.locators[shard].store, positions[shard, default: []].map { items[$0] })
+        }
+        if case .failure(let error)? = results[0] { throw error }
+        var replies = [Reply?](repeating: nil, count: items.count)
+        for (shard, result) in results {
+            // The tier shows the error of a shard in its health only if a call throws it.
+            if results.count == 1, case .failure(let error) = result { throw error }
+            for (index, position) in positions[shard, default: []].enumerated() {
+                do { replies[position] = try result.get()[index] } catch { replies[position] = failure(error) }
+            }
+        }
+        return replies.compactMap(\.self)
     }
 
     private func collect<Reply: Sendable>(

@@ -13,8 +13,11 @@ extension Cache {
     ///
     /// - Parameter key: The key.
     /// - Returns: The explanation, without the tier and the lock service.
-    public func explain(_ key: Key) -> CacheExplanation {
-        let boxed = self.box(key)
+    public func explain(_ key: Key) -> CacheExplanation { self.core.explain(self.typed.box(key)) }
+}
+
+extension CacheCore {
+    fileprivate func explain(_ boxed: BoxedKey) -> CacheExplanation {
         let revalidateBelow = self.generations.revalidateBelow
         let now = self.service.clock.now
         let shard = self.access(boxed) {
@@ -26,7 +29,7 @@ extension Cache {
         }
         return CacheExplanation(
             cache: self.name,
-            key: (key as? any CacheKey)?.name,
+            key: self.memory.text(of: boxed),
             verdict: shard.verdict,
             entry: entry,
             history: shard.history.map { CacheExplanation.Incident($0.record, detail: $0.detail, now: now) },
@@ -35,18 +38,16 @@ extension Cache {
             load: shard.load,
             lastLoad: shard.lastLoad.map { CacheExplanation.PastLoad($0, now: now) },
             abandonedLoads: shard.abandoned,
-            obstacle: self.obstacle(lingering: shard.lingering),
+            obstacle: self.obstacle(for: boxed),
             isShared: self.tierClient != nil
         )
     }
 
     /// Why no load of a key can begin now.
-    private func obstacle(lingering: Int) -> CacheExplanation.Obstacle? {
-        let limits = self.service.configuration
+    private func obstacle(for key: BoxedKey) -> CacheExplanation.Obstacle? {
         guard self.service.isRunning else { return .notRunning }
-        guard !self.service.loaders.isReached else { return .loads }
-        return lingering >= limits.maximumAbandonedPerKey || self.lingeringLoaders >= limits.maximumAbandoned
-            ? .abandonedLoads : nil
+        guard !self.service.loadLimits.isReached else { return .loads }
+        return self.access(key) { self.hasTooManyAbandonedLoads(of: key, in: $1.loads) } ? .abandonedLoads : nil
     }
 }
 
@@ -61,7 +62,6 @@ extension EntryTable {
         var load: CacheExplanation.Load?
         var lastLoad: LoadHistory.Record?
         var abandoned = 0
-        var lingering = 0
     }
 
     /// Reads the state of a key without changing anything.
@@ -72,12 +72,11 @@ extension EntryTable {
         result.historyIsComplete = self.history.isComplete
         result.lastLoad = self.loadHistory.last(of: hash)
         result.abandoned = self.loads.abandoned(key)
-        result.lingering = self.loads.lingering(key)
         if let load = self.loads.open(key) {
             result.load = CacheExplanation.Load(
                 since: .nanoseconds(now - load.startedAt),
-                callers: load.callers,
-                isDetached: load.isDetached
+                callers: load.withState { $0.callers },
+                isDetached: load.withState { $0.isDetached }
             )
         }
         if let failure = self.loads.failure(of: key, at: now) {
@@ -136,7 +135,7 @@ extension CacheExplanation.Entry {
 extension CacheExplanation.Origin {
     fileprivate init(_ origin: ValueOrigin) {
         switch origin {
-        case .loader: self = .loader
+        case .loader, .unshared: self = .loader
         case .tier: self = .tier
         case .set: self = .set
         }
@@ -181,11 +180,11 @@ extension CacheExplanation.Incident {
 extension Cache {
     /// The number of loads in progress, abandoned loads and remembered failures.
     package var remembered: Int {
-        self.shards.reduce(0) { sum, shard in sum + shard.withLock { $0.table.loads.keys }.count }
+        self.typed.shards.reduce(0) { sum, shard in sum + shard.withLock { $0.table.loads.keys }.count }
     }
 
     /// The number of abandoned loaders that still run.
-    package var lingeringLoaders: Int { self.counts.lingeringLoaders }
+    package var lingeringLoaders: Int { self.core.counts.abandonedLoaders.load(ordering: .relaxed) }
 }
 
 extension AsyncCache {
@@ -196,27 +195,20 @@ extension AsyncCache {
     ///
     /// - Parameter key: The key.
     /// - Returns: The explanation.
-    public func explain(_ key: Key) async -> CacheExplanation { await self.memory.explainWithTier(key) }
+    public func explain(_ key: Key) async -> CacheExplanation { await self.core.explainWithTier(self.box(key)) }
 }
 
-extension Cache {
+extension CacheCore {
     /// Explains what a read of a key would return now, including the tier and the lock of the key if the cache has a
     /// tier.
-    func explainWithTier(_ key: Key) async -> CacheExplanation {
+    func explainWithTier(_ key: BoxedKey) async -> CacheExplanation {
         var explanation = self.explain(key)
         guard let tierClient = self.tierClient else { return explanation }
-        let text = self.box(key).name
+        let text = key.name
         async let lock = self.lock(of: text)
         explanation.tier = await tierClient.examine(text)
         explanation.lock = await lock
         return explanation
-    }
-
-    /// Explains the key with a string form; `nil` if there is none.
-    func explain(keyNamed text: String) async -> CacheExplanation? {
-        func key<Named: CacheKey>(of type: Named.Type) -> Key? { Named(cacheKey: text) as? Key }
-        guard let type = Key.self as? any CacheKey.Type, let key = key(of: type) else { return nil }
-        return await self.explainWithTier(key)
     }
 
     private func lock(of key: String) async -> CacheExplanation.Lock? {
@@ -247,10 +239,10 @@ extension CacheService {
         guard let served = self.state.withLock({ $0.caches[cache] }) else {
             throw CacheError(.invalidArgument, "there is no cache \(cache) in this process")
         }
-        guard let explanation = await served.explain(keyNamed: key) else {
+        guard let boxed = served.memory.key(withText: key) else {
             throw CacheError(.invalidArgument, "\(key) is not the text of a key of \(cache)")
         }
-        return explanation
+        return await served.explainWithTier(boxed)
     }
 }
 
@@ -264,16 +256,15 @@ extension TierClient {
         do {
             return try await self.tier.tier.retryingOnFailover {
                 let pending = self.recovery.pending
-                let reading = try await self.tier.ask(.read) {
+                let reading = try await self.tier.request(.read) {
                     try await $0.read([text], in: self.namespace, for: .inspection)
                 }
                 let verdicts = try await reading.verdicts(
                     on: [text],
-                    in: self.namespace,
-                    limit: self.maximumValue,
+                    in: self.known,
                     pending: pending
                 ) { tags in
-                    try await self.tier.ask(.read) { try await $0.marks(of: tags, in: self.namespace) }
+                    try await self.tier.request(.read) { try await $0.marks(of: tags, in: self.namespace) }
                 }
                 return self.describe(reading.entries.first ?? .absent, verdict: verdicts.first ?? .nothing, for: text)
             }
@@ -283,9 +274,17 @@ extension TierClient {
     }
 
     private func describe(_ entry: TierEntry, verdict: EntryVerdict, for text: String) -> CacheExplanation.Tier {
-        var (standing, rejection) = (CacheExplanation.Tier.Standing(verdict, age: entry.age), ValueRejection?.none)
-        do throws(EntryRejection) { _ = try self.content(verdict, for: text) } catch {
-            (standing, rejection) = (.unreadable(error.detail), error.reason)
+        let content = Result { () throws(EntryRejection) in try self.content(verdict, for: text) }
+        let isNegative = (try? content.get())?.isNegative == true
+        let metadata = verdict.envelope.map { self.metadata(of: $0, isNegative: isNegative) }
+        var standing = CacheExplanation.Tier.Standing(
+            verdict,
+            freshness: metadata.map { EntryFreshness($0, age: entry.age.nanoseconds) }
+        )
+        var rejection: ValueRejection?
+        if case .failure(let error) = content {
+            standing = .unreadable(error.detail)
+            rejection = error.reason
         }
         let revealed = verdict.envelope.map { (try? self.names?.revealing($0)) ?? $0 }
         if case .invalidated(.tag(let name)) = standing, let tags = revealed?.tags,
@@ -299,10 +298,10 @@ extension TierClient {
         result.age = entry.age
         result.size = entry.payload?.count ?? 0
         result.holdOff = entry.holdOff
-        guard let envelope = revealed else { return result }
+        guard let envelope = revealed, let metadata else { return result }
         result.codec = envelope.codec
         result.isNegative = envelope.isNotFound
-        result.freshFor = envelope.freshFor == .max ? nil : .nanoseconds(envelope.freshFor) - entry.age
+        result.freshFor = metadata.freshFor == .max ? nil : .nanoseconds(metadata.freshFor) - entry.age
         result.loadTime = envelope.loadTime > 0 ? .nanoseconds(envelope.loadTime) : nil
         result.writer = envelope.writer.isEmpty ? nil : envelope.writer
         result.tags = envelope.tags
@@ -312,13 +311,13 @@ extension TierClient {
 }
 
 extension CacheExplanation.Tier.Standing {
-    fileprivate init(_ verdict: EntryVerdict, age: Duration) {
+    fileprivate init(_ verdict: EntryVerdict, freshness: EntryFreshness?) {
         switch verdict {
         case .nothing, .unreadable: self = .absent
         case .tombstone: self = .removed
         case .entry(_, let invalidation?): self = .invalidated(invalidation.scope)
-        case .entry(let envelope, nil):
-            switch EntryFreshness(EntryMetadata(envelope), age: age.nanoseconds) {
+        case .entry(_, nil):
+            switch freshness ?? .over {
             case .fresh: self = .fresh
             case .revalidating: self = .revalidating
             case .stale, .over: self = .stale
@@ -329,5 +328,5 @@ extension CacheExplanation.Tier.Standing {
 
 extension Cache {
     /// The number of tags that are remembered, some unused ones included.
-    package var rememberedTags: Int { self.generations.tagCount }
+    package var rememberedTags: Int { self.core.generations.tagCount }
 }

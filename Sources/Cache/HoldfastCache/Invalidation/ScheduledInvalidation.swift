@@ -5,7 +5,7 @@ import Synchronization
 
 /// An invalidation that is scheduled for later, and can be cancelled.
 ///
-/// It is lost when the process or the cache service ends. Use a time to live for entries that must expire in any case.
+/// It ends with its process, so only a local cache takes it, whose entries end then too.
 /// Releasing this value does not cancel the invalidation.
 ///
 /// If several are scheduled for the same key, tag or prefix, the first one that is due completes them all.
@@ -161,8 +161,8 @@ extension Cache {
     ///   - key: The key.
     ///   - delay: The delay, zero or more, on the cache's clock.
     /// - Returns: The scheduled invalidation.
-    /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument`` when the delay is below zero or
-    ///   `CacheLimits.maximumScheduled` invalidations are scheduled. Nothing has changed then.
+    /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument`` when the cache is not local, the delay is
+    ///   below zero, or `CacheLimits.maximumScheduled` invalidations are scheduled. Nothing has changed then.
     @discardableResult
     public func remove(_ key: Key, after delay: Duration) throws(CacheError) -> ScheduledInvalidation {
         try self.plan(.key(key), after: delay) { $0.remove(key) }
@@ -195,9 +195,14 @@ extension Cache {
         after delay: Duration,
         action: @escaping @Sendable (Cache) -> Void
     ) throws(CacheError) -> ScheduledInvalidation {
-        try self.plans.plan(scope, after: delay, in: self.service) { [weak self] in
-            if let self { action(self) }
+        guard !self.core.isShared, !self.core.isBroadcast else {
+            throw CacheError(
+                .invalidArgument,
+                "a delayed invalidation of \(self.name) would end with this process, and its entries would not; "
+                    + "give them a timeToLive, or invalidate them in a scheduled job"
+            )
         }
+        return try self.plans.plan(scope, after: delay, in: self.core.service) { action(self) }
     }
 }
 
@@ -215,23 +220,21 @@ extension Cache where Key: CacheKey {
     }
 }
 
-// Scheduled invalidations of a cache that may be shared, for all processes.
+// The same calls for a local cache with a loader.
 extension AsyncCache {
-    /// Removes a key from the cache after a delay.
+    /// Removes a key from a local cache after a delay; a shared cache refuses that.
     ///
-    /// The earliest of several removals of a key that this process has scheduled replaces the others. When the tier is
-    /// down at that time, ``CacheStatistics/invalidationFailures`` and an event report that, and the service repeats
-    /// the removal until the tier has it.
+    /// The earliest of several scheduled removals of a key replaces the others.
     ///
     /// - Parameters:
     ///   - key: The key.
     ///   - delay: The delay, zero or more, on the cache's clock.
     /// - Returns: The scheduled invalidation.
-    /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument`` when the delay is below zero or
-    ///   `CacheLimits.maximumScheduled` invalidations are scheduled. Nothing has changed then.
+    /// - Throws: ``CacheError`` with code ``CacheError/Code/invalidArgument`` when the cache is not local, the delay is
+    ///   below zero, or `CacheLimits.maximumScheduled` invalidations are scheduled. Nothing has changed then.
     @discardableResult
     public func remove(_ key: Key, after delay: Duration) throws(CacheError) -> ScheduledInvalidation {
-        try self.plan(.key(key), after: delay) { try await $0.remove(key) }
+        try self.memory.remove(key, after: delay)
     }
 
     /// Invalidates a tag in the cache after a delay.
@@ -243,7 +246,7 @@ extension AsyncCache {
     /// - Throws: As ``remove(_:after:)``.
     @discardableResult
     public func invalidate(tag: String, after delay: Duration) throws(CacheError) -> ScheduledInvalidation {
-        try self.plan(.tag(tag), after: delay) { try await $0.invalidate(tag: tag) }
+        try self.memory.invalidate(tag: tag, after: delay)
     }
 
     /// Removes all entries of the cache whose key starts with a prefix, after a delay.
@@ -256,8 +259,7 @@ extension AsyncCache {
     @discardableResult
     public func invalidate(prefix: String, after delay: Duration) throws(CacheError) -> ScheduledInvalidation
     where Key: CacheKey {
-        try self.shared?.checkPrefixes()
-        return try self.plan(.prefix(prefix), after: delay) { try await $0.invalidate(prefix: prefix) }
+        try self.memory.invalidate(prefix: prefix, after: delay)
     }
 
     /// Removes all entries of the cache after a delay.
@@ -267,16 +269,6 @@ extension AsyncCache {
     /// - Throws: As ``remove(_:after:)``.
     @discardableResult
     public func invalidateAll(after delay: Duration) throws(CacheError) -> ScheduledInvalidation {
-        try self.plan(.all, after: delay) { try await $0.invalidateAll() }
-    }
-
-    private func plan(
-        _ scope: InvalidationPlans<Key>.Scope,
-        after delay: Duration,
-        action: @escaping @Sendable (Self) async throws -> Void
-    ) throws(CacheError) -> ScheduledInvalidation {
-        try self.memory.plans.plan(scope, after: delay, in: self.memory.service) {
-            do { try await action(self) } catch { self.memory.invalidationFailed(error) }
-        }
+        try self.memory.invalidateAll(after: delay)
     }
 }

@@ -4,82 +4,113 @@ import Holdfast
 import HoldfastCore
 import Synchronization
 
-// Loads that end without a result, because they timed out or have no callers.
-extension ErasedCache {
-    /// Counts a load as open, and abandons it when it times out.
+// Loads that end without a result, because they have timed out or have no callers.
+extension CacheCore {
+    // MARK: - Timeouts
+
+    /// Adds a load to the table of its shard, whose one timer covers it.
     ///
-    /// - Parameters:
-    ///   - load: The load.
-    ///   - limit: The hard timeout.
-    /// - Returns: The timer, to be cancelled when the load ends.
-    func scheduleTimeout(_ load: InFlightLoad, after limit: Duration) -> CacheTimers.ID {
-        load.callID.store(self.calls.begin(.load, askedToWait: limit), ordering: .relaxed)
-        return self.service.timers.schedule(at: load.startedAt.after(limit)) { [weak self] in
+    /// Most loads end long before that is due. Only those that it finds get timers of their own.
+    func begin(_ load: Load, in loads: inout LoadTable) {
+        guard loads.begin(load) else { return }
+        _ = self.service.timers.schedule(at: load.deadline) { [weak self, hash = load.key.hash, end = load.deadline] in
             guard let self else { return }
-            guard load.isStoringValue.load(ordering: .relaxed) else { return self.timeOut(load, after: limit) }
-            // Only the write to the tier fails. The second timer is for a tier that ignores the cancellation.
-            load.interrupt()
-            let late = self.now.after(LoaderLimit.cancellationGrace)
-            _ = self.service.timers.schedule(at: late) { [weak self] in self?.timeOut(load, after: limit) }
+            var found: [Load] = []
+            self.memory.withTable(of: hash) { found = $0.loads.takeLoads(atTimerEnd: end) }
+            for load in found { self.timeOut(load, at: load.deadline) }
         }
     }
 
-    private func timeOut(_ load: InFlightLoad, after limit: Duration) {
-        guard self.abandon(load, when: { true }) else { return }
-        let cause = load.lockWaits.causeOfTimeout
-        let error = CacheError(.deadline, "a loader of \(self.name) did not end within \(limit.brief)\(cause)")
-        self.noteLingering(load)
-        // The load stays open until its loader returns.
+    /// Abandons a load that is still in progress at a time.
+    private func timeOut(_ load: Load, at time: Int64) {
+        guard self.now >= time else {
+            _ = self.service.timers.schedule(at: time) { [weak self, weak load] in
+                if let load { self?.timeOut(load, at: time) }
+            }
+            return
+        }
+        if time == load.deadline, load.withState({ $0.phase == .writing }) {
+            // Only the write to the tier fails. The second timer is for a tier that ignores the cancellation.
+            load.interrupt()
+            return self.timeOut(load, at: self.now.after(LoadLimits.cancellationGrace))
+        }
+        guard self.abandon(load, if: { true }) else { return }
+        guard !load.purpose.isProbe else { return load.complete(.withdrawn, because: .cancelled) }
+        let limit = Duration.nanoseconds(load.deadline - load.startedAt).brief
+        let error = CacheError(.deadline, "a loader of \(self.name) did not end within \(limit)\(load.causeOfTimeout)")
         self.calls.count(.load, error: error)
-        self.end(abandoned: load, with: .overdue(error))
+        self.end(abandoned: load, with: .timedOut(error), because: .timedOut)
     }
 
-    /// Removes a caller from a load.
-    ///
-    /// The last caller cancels the load if the options say so.
-    func leave(_ load: InFlightLoad, abandonment: CacheOptions.Abandonment) {
-        guard abandonment == .cancel else { return load.detach() }
-        // Joining takes the same lock.
-        let isOver = self.abandon(load) { load.callers == 0 && !load.isDetached }
-        guard isOver else { return }
+    // MARK: - Callers that leave
+
+    /// Removes a caller from a load, which the last one cancels unless it is to be finished.
+    func leave(_ load: Load, abandonment: CacheOptions.Abandonment) {
+        let isUnwanted = load.withState { state in
+            state.callers -= 1
+            if abandonment == .finish { state.isDetached = true }
+            return state.outcome == nil && state.callers == 0 && !state.isDetached
+        }
+        // Joining takes the lock of the shard too.
+        guard isUnwanted, self.abandon(load, if: { load.withState { $0.callers == 0 && !$0.isDetached } }) else {
+            return
+        }
+        guard !load.purpose.isProbe else { return load.complete(.withdrawn, because: .cancelled) }
         // Until its loader is called, a load says nothing about the source.
-        self.countEnd(of: load, as: load.isCallingLoader.load(ordering: .relaxed) ? .left : .neutral)
-        self.end(abandoned: load, with: .failure(CancellationError()))
-        let late = self.now.after(LoaderLimit.cancellationGrace)
-        _ = self.service.timers.schedule(at: late) { [weak self] in self?.noteLingering(load) }
-    }
-
-    /// Counts the end of a load, unless it has ended before.
-    func countEnd(of load: InFlightLoad, as outcome: CallOutcome) {
-        let hasFailed = self.calls.end(.load, id: load.callID.load(ordering: .relaxed), as: outcome)
-        if outcome == .left, hasFailed == false { load.isCancelledEarly.store(true, ordering: .relaxed) }
+        if load.withState({ $0.phase != .preparing }) { self.countEnd(of: load, as: .left) }
+        self.end(abandoned: load, with: .failure(CancellationError()), because: .cancelled)
     }
 
     /// Abandons a load, if it is in progress and a condition holds.
-    private func abandon(_ load: InFlightLoad, when isRight: () -> Bool) -> Bool {
+    private func abandon(_ load: Load, if isRight: () -> Bool) -> Bool {
         let now = self.now
         return self.access(load.key) { _, table in
             guard isRight(), table.loads.abandon(load) else { return false }
-            table.history.note(.init(.abandoned, at: now), of: load.key.hash)
+            if !load.purpose.isProbe { table.history.note(.init(.abandoned, at: now), of: load.key.hash) }
             return true
         }
     }
 
-    private func end(abandoned load: InFlightLoad, with outcome: InFlightLoad.Outcome) {
+    private func end(abandoned load: Load, with ending: Load.Ending, because reason: LoadRelease) {
         self.counts.withLock { $0.abandoned &+= 1 }
-        load.complete(outcome)
+        load.complete(ending, because: reason)
         self.service.observe(.loadAbandoned(cache: self.name))
     }
 
-    /// Counts an abandoned load whose loader still runs.
-    ///
-    /// Keys that are loaded together have one loader.
-    private func noteLingering(_ load: InFlightLoad) {
-        if load.linger() { self.counts.withLock { $0.count(load.id, by: 1) } }
+    /// Whether so many loaders ignore their cancellation that no further load of a key may begin.
+    func hasTooManyAbandonedLoads(of key: BoxedKey, in loads: borrowing LoadTable) -> Bool {
+        guard self.counts.abandonedLoaders.load(ordering: .relaxed) > 0 else { return false }
+        return self.counts.loadersPastGrace.load(ordering: .relaxed) >= self.service.configuration.maximumAbandoned
+            || loads.ignoringCancellation(key) >= self.service.configuration.maximumAbandonedPerKey
     }
 
+    // MARK: - For callers, health and the service
+
     /// The stale value that a load has found in the tier, if it may still be served.
-    func staleValue(offeredBy load: InFlightLoad) -> StaleValue? {
-        load.offered(at: self.now) { self.generations.admits(load.generation, tags: Set($0.tags)) }
+    func fallback(of load: Load) -> StaleValue? {
+        let now = self.now
+        guard let stale = load.withState({ now < $0.fallbackEnd ? $0.fallback : nil }) else { return nil }
+        return self.generations.admits(load.generation, tags: Set(stale.tags)) ? stale : nil
+    }
+
+    /// The loads that are in progress, or have timed out and whose loaders still run.
+    var openLoads: [CallMonitor.OpenCall] {
+        var loads: [Load] = []
+        self.memory.forEachTable { loads += $0.loads.all }
+        return loads.compactMap { load in
+            switch load.outcome?.ending {
+            case _ where load.purpose.isProbe: nil
+            case nil, .timedOut?: CallMonitor.OpenCall(start: load.startedAt, wait: load.deadline - load.startedAt)
+            default: nil
+            }
+        }
+    }
+
+    /// Ends all loads, because the service stops.
+    func stop() {
+        var loads: [Load] = []
+        self.memory.forEachTable { loads += $0.loads.closeAll() }
+        let error = CacheError(.notRunning, "the cache service has stopped")
+        for load in loads { load.complete(.failure(error), because: .cancelled) }
     }
 }

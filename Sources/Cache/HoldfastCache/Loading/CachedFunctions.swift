@@ -5,7 +5,9 @@ extension Cache {
     /// Returns the value of a key for a function if a fast read finds it.
     @inlinable
     package func hit(_ key: Key, of function: FunctionFingerprint) -> Value? {
-        guard case .hit(let value) = self.fastRead(key, hash: Self.hash(key), at: nil, of: function) else { return nil }
+        guard case .hit(let value) = self.fastRead(key, hash: BoxedKey.hash(of: key), at: nil, of: function) else {
+            return nil
+        }
         return value
     }
 
@@ -13,22 +15,27 @@ extension Cache {
     ///
     /// - Throws: ``FunctionFingerprint/Conflict``, or as ``value(for:options:loader:)``.
     package func value(for key: Key, of function: FunctionFingerprint, loader: @escaping Loader) async throws -> Value {
-        var read = self.read(key, hash: Self.hash(key), options: self.options) { context in
+        let memory = self.typed
+        let load = BoxedLoader.one { running in
+            let context = LoadContext<Value>(running)
             context.entityTag = function.entityTag
-            return try await loader(context)
+            return memory.box(value: try await loader(context))
         }
-        read.function = function
-        return try await read.content().get(as: Value.self)
+        var query = Query(of: self.core, policy: self.core.policy, loader: load)
+        query.function = function
+        return try await CacheCore.content(of: memory.box(key), ownTags: memory.keyTags(key), by: query).get(
+            as: Value.self
+        )
     }
 
     /// Reports that a function runs without the cache, and gives its tags to the loader that has called it.
     package func noteBypass(of key: Key, tags: Set<String>) {
-        self.passUpwards(tags.union(self.options.tags))
+        self.core.passUpwards(tags.union(self.options.tags))
         let detail = "it is the result of another function with @Cached and the same key"
-        self.service.observer?.observe(
+        self.core.service.observer?.observe(
             RejectedValue(
                 cache: self.name,
-                group: self.tierClient?.group(self.box(key).name),
+                group: self.core.tierClient?.group(self.typed.box(key).name),
                 reason: .invalid,
                 detail: detail
             )

@@ -8,30 +8,20 @@ import HoldfastCore
 /// not have got the message of one of them yet. So the tier has to confirm the tagged entries that the loader reads. While
 /// the tier is down, nothing is confirmed, and the new value is not shared either.
 struct PartCheck {
-    private let cache: any ErasedCache
+    private let cache: CacheCore
     private let tierClient: TierClient
 
     /// Creates the step; `nil` if the read needs none.
-    init?(_ cache: any ErasedCache, level: CacheOptions.Consistency) {
+    init?(_ cache: CacheCore, level: CacheOptions.Consistency) {
         guard let tierClient = cache.tierClient, level == .memory, RunningLoader.isOfSharedCache else { return nil }
         self.cache = cache
         self.tierClient = tierClient
     }
 
-    /// Waits for the loads of missing keys, which may have read the tier before an invalidation.
-    ///
-    /// - Throws: ``CacheError`` with code ``CacheError/Code/recursive``, or `CancellationError`.
-    func awaitEarlierLoads(of keys: [BoxedKey], options: CacheOptions) async throws {
-        let limit = self.cache.now.after(options.softTimeout ?? options.hardTimeout)
-        let requirement = self.cache.requirement(.confirmed)
-        let missing = keys.filter { key in self.cache.access(key) { entry, _ in entry.present == nil } }
-        try await self.cache.awaitEarlierLoads(of: missing, unfitFor: requirement, options: options, until: limit)
-    }
-
     /// Removes the tagged entries from memory that the tier has invalidated or replaced, in one read of the tier.
     func dropOutdatedEntries(of keys: [BoxedKey]) async {
         let tagged = keys.filter { key in
-            key.name.utf8.count <= CacheLimits.maximumKey
+            key.fitsTier
                 && self.cache.access(key) { entry, _ in entry.present?.record.tags != nil }
         }
         guard !tagged.isEmpty, !self.tierClient.tier.isDown else { return }
@@ -43,13 +33,5 @@ struct PartCheck {
             let version = found.keyState.version
             self.cache.drop(key, olderThan: found.isInvalidated ? version + 1 : version)
         }
-    }
-
-    /// Performs both steps.
-    ///
-    /// - Throws: As ``awaitEarlierLoads(of:options:)``.
-    func run(for keys: [BoxedKey], options: CacheOptions) async throws {
-        try await self.awaitEarlierLoads(of: keys, options: options)
-        await self.dropOutdatedEntries(of: keys)
     }
 }

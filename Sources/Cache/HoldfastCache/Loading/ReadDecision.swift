@@ -29,6 +29,23 @@ enum ReadDecision: Sendable, Hashable {
         var hasLoad = false
     }
 
+    /// Whether the read begins a load, if it may.
+    var beginsLoad: Bool {
+        switch self {
+        case .refresh, .load: true
+        case .serve, .fail, .join: false
+        }
+    }
+
+    /// Whether the entry is the stale value of a load or of its caller.
+    var keepsStale: Bool {
+        switch self {
+        case .refresh: true
+        case .join(let keepsStale), .load(let keepsStale): keepsStale
+        case .serve, .fail: false
+        }
+    }
+
     init(_ key: Situation) {
         // While the tier is down, memory keeps the load off the source. Its entries are checked when the tier is back.
         let needsCheck = key.isUnconfirmed && !key.isTierDown
@@ -58,5 +75,17 @@ extension MemoryCounts {
             self.misses &+= 1
             self.joins &+= 1
         }
+    }
+}
+
+extension CacheGroupStatistics {
+    /// Counts a read by the same rules.
+    mutating func count(_ decision: ReadDecision, isNegative: Bool) {
+        var counts = MemoryCounts()
+        counts.count(decision, isNegative: isNegative)
+        self.hits &+= counts.hits
+        self.negativeHits &+= counts.negativeHits
+        self.misses &+= counts.misses
+        self.joins &+= counts.joins
     }
 }

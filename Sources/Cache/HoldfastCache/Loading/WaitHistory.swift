@@ -12,7 +12,7 @@ struct WaitHistory: Sendable {
     }
 
     /// The number of fruitless loads of others after which a process loads for itself.
-    static let patience = 2
+    static let maximumSetbacks = 2
 
     private var checkpoints: [Checkpoint] = []
     private var version: UInt64?
@@ -23,7 +23,7 @@ struct WaitHistory: Sendable {
     var oldestUsableGeneration: UInt64? { self.checkpoints.first?.inTier }
 
     /// Records a read that began in a generation of this process, and after which another process has the claim.
-    mutating func note(_ lookup: TierClient.Lookup?, readIn generation: UInt64) {
+    mutating func note(_ lookup: TierClient.Finding?, readIn generation: UInt64) {
         guard let keyState = lookup?.keyState else { return }
         if case .nothing? = lookup, let version = self.version, keyState.version > version {
             self.setbacks += 1

@@ -5,21 +5,28 @@
 /// Generic code of a library is not specialised, and looks up each of its types at run time. A call that goes beyond
 /// memory therefore boxes its key and value once, and only the shard, the loader and the codec unbox them.
 @usableFromInline
-final class BoxedKey: Hashable, Sendable {
+package final class BoxedKey: Hashable, Sendable {
     /// The hash of the key in memory.
     @usableFromInline
     let hash: UInt64
     /// The name of the key in the tier; empty in a cache without one.
-    let name: String
+    package let name: String
     /// The text and all names of the key; `nil` unless the cache has ``HiddenNames``.
-    let hidden: HiddenNames.Key?
+    package let hidden: HiddenNames.Key?
     private let key: any Hashable & Sendable
 
-    init(_ key: some Hashable & Sendable, hash: UInt64, name: String = "", hidden: HiddenNames.Key? = nil) {
+    @usableFromInline
+    convenience init(_ key: any Hashable & Sendable, hash: UInt64) { self.init(key, hash: hash, name: "", hidden: nil) }
+
+    init(_ key: any Hashable & Sendable, hash: UInt64, name: String, hidden: HiddenNames.Key?) {
         self.key = key
+        self.hash = hash
+        self.name = name
         self.hidden = hidden
-        (self.hash, self.name) = (hash, name)
     }
+
+    /// Whether the name is short enough for a tier; a longer key has no entry there.
+    var fitsTier: Bool { self.name.utf8.count <= CacheLimits.maximumKey }
 
     /// The hash of a key in memory.
     ///
@@ -28,7 +35,7 @@ final class BoxedKey: Hashable, Sendable {
     static func hash(of key: some Hashable) -> UInt64 { UInt64(bitPattern: Int64(key.hashValue)) }
 
     /// Creates a key that no memory has.
-    convenience init(named name: String, hidden: HiddenNames.Key? = nil) {
+    package convenience init(named name: String, hidden: HiddenNames.Key? = nil) {
         self.init(name, hash: 0, name: name, hidden: hidden)
     }
 
@@ -55,10 +62,10 @@ final class BoxedKey: Hashable, Sendable {
     }
 
     @usableFromInline
-    static func == (one: BoxedKey, other: BoxedKey) -> Bool { one === other || one.hasKey(of: other) }
+    package static func == (one: BoxedKey, other: BoxedKey) -> Bool { one === other || one.hasKey(of: other) }
 
     @usableFromInline
-    func hash(into hasher: inout Hasher) { hasher.combine(self.hash) }
+    package func hash(into hasher: inout Hasher) { hasher.combine(self.hash) }
 }
 
 /// A ``Content`` without the type of its value; see ``BoxedKey``.
@@ -69,26 +76,34 @@ struct BoxedContent: Sendable {
         @usableFromInline
         let value: Value
 
+        @inlinable
         init(_ value: Value) { self.value = value }
     }
 
     /// The fact that a key has no value.
+    @usableFromInline
     static var notFound: BoxedContent { BoxedContent() }
 
     /// Whether the key has no value: the loader said so, or the value is an optional that is `nil`.
+    @usableFromInline
     let isNegative: Bool
     @usableFromInline
     let box: (any AnyObject & Sendable)?
 
-    private init() { (self.box, self.isNegative) = (nil, true) }
+    private init() {
+        self.box = nil
+        self.isNegative = true
+    }
 
     /// Boxes a value; `isOptional` is that of its ``Content``, which takes long to find out.
+    @inlinable
     init(_ value: some Sendable, isOptional: Bool) {
         self.box = Box(value)
-        self.isNegative = isOptional && !isPresentOptional(value)
+        self.isNegative = isOptional && Content.value(value).isNegative
     }
 
     /// Whether there is a value, which may be `nil`.
+    @inlinable
     var hasValue: Bool { self.box != nil }
 
     /// Returns the value, which must have this type, or throws ``NotFound``.
@@ -107,6 +122,7 @@ extension Content {
     }
 
     /// Boxes the content; see ``BoxedContent/init(_:isOptional:)``.
+    @inlinable
     func boxed(isOptional: Bool) -> BoxedContent {
         if case .value(let value) = self { BoxedContent(value, isOptional: isOptional) } else { .notFound }
     }

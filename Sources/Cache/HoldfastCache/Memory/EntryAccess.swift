@@ -23,9 +23,6 @@ struct EntryAccess: ~Copyable {
     var edit: Edit?
     /// A failure that was removed from the ``LoadTable``.
     var forgotten: LoadFailure?
-    /// Keeps the entries that the change has removed, and reports them.
-    @usableFromInline
-    var afterUnlock: (() -> Void)?
 
     /// Reads the entry, and records the read for eviction; an entry that has ended is removed.
     ///
@@ -65,6 +62,14 @@ struct FoundEntry: Sendable {
     /// The invalidation generation up to which the entry is valid.
     let generation: UInt64
     let slot: Int32
+
+    @usableFromInline
+    init(content: BoxedContent, generation: UInt64, in slot: Int32, of table: borrowing EntryTable) {
+        self.content = content
+        self.record = table.record(slot)
+        self.generation = generation
+        self.slot = slot
+    }
 
     /// Whether the entry has not ended and is within its time to live, whatever other processes have done.
     func isFresh(at now: Int64) -> Bool { self.record.isFresh(since: self.generation, at: now) }

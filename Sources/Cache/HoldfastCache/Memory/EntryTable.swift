@@ -90,7 +90,7 @@ struct EntryTable: Sendable {
     /// What happened to keys recently.
     @usableFromInline
     var history = KeyHistory()
-    /// Loads in progress, and recent failures.
+    /// Loads and writes in progress, and recent failures.
     @usableFromInline
     var loads = LoadTable()
     /// The last loads that stored a value.

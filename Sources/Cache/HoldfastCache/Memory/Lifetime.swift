@@ -80,7 +80,7 @@ package struct Lifetime: Sendable, Hashable {
     }
 
     /// Creates the lifetime of an entry that is stored now, with jitter from the system.
-    init(_ options: CacheOptions, isNegative: Bool, now: Int64, loadTime: Int64 = 0) {
+    package init(_ options: CacheOptions, isNegative: Bool, now: Int64, loadTime: Int64 = 0) {
         var generator = SystemRandomNumberGenerator()
         self.init(options, isNegative: isNegative, now: now, loadTime: loadTime, using: &generator)
     }
@@ -175,7 +175,7 @@ package struct LifetimeRule: Sendable {
     @usableFromInline
     package init(_ options: CacheOptions) {
         self.ttl = options.timeToLive?.nanoseconds
-        self.negativeTTL = options.negativeTimeToLive?.nanoseconds ?? self.ttl
+        self.negativeTTL = options.timeToLiveOfAbsence?.nanoseconds
         self.idle = options.idleTimeToLive?.nanoseconds ?? .max
         self.jitter = options.jitter
         self.revalidates = options.staleWhileRevalidate.nanoseconds
@@ -183,4 +183,16 @@ package struct LifetimeRule: Sendable {
         self.refreshAhead = options.refreshAhead
         self.isEndless = self.ttl == nil && self.idle == .max
     }
+}
+
+/// The lifetime that an entry was given, in nanoseconds; `Int64.max` for no end.
+struct LifetimeDurations: Sendable, Hashable {
+    /// How long the entry is fresh.
+    let fresh: Int64
+    /// How long after that it is served while it is loaded in the background.
+    let revalidates: Int64
+    /// How long after that it is served when a load fails.
+    let keeps: Int64
+    /// Whether a call or a loader may have chosen it.
+    var isChosen = true
 }

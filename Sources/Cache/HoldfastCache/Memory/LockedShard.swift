@@ -36,27 +36,27 @@ final class LockedShard<Key: Hashable & Sendable, Value: Sendable>: @unchecked S
     /// - Parameters:
     ///   - key: The key.
     ///   - hash: The hash of the key.
-    ///   - revalidateBelow: See ``Generations``.
     ///   - reader: The call that reads.
     ///   - now: The current time, read only if the entry expires.
+    ///   - isInLoader: Whether a loader reads, asked only if the entry has tags.
     /// - Returns: The value, a miss, or the request to read with exclusive access.
     @inlinable
     @inline(__always)
     func fastRead(
         _ key: Key,
         hash: UInt64,
-        revalidateBelow: UInt64,
         by reader: FastReader,
-        now: () -> Int64
+        now: () -> Int64,
+        isInLoader: () -> Bool
     ) -> Shard.FastRead {
         var isFull = false
         let result = self.lock.withSharedAccess(on: PerCPUReaderLock.processor) { stripe in
             let (result, slot) = self.shard.pointee.fastRead(
                 key,
                 hash: hash,
-                revalidateBelow: revalidateBelow,
                 by: reader,
-                now: now
+                now: now,
+                isInLoader: isInLoader
             )
             switch result {
             case .hit: isFull = stripe.pointee.hit(slot)
@@ -73,6 +73,9 @@ final class LockedShard<Key: Hashable & Sendable, Value: Sendable>: @unchecked S
 /// The kind of call that makes a fast read.
 @usableFromInline
 struct FastReader {
+    /// The invalidation generation below which an entry may have missed a change.
+    @usableFromInline
+    let revalidateBelow: UInt64
     /// Whether to count a miss, because the caller does not look any further.
     @usableFromInline
     let countsMisses: Bool
@@ -84,7 +87,8 @@ struct FastReader {
     let tags: Set<String>?
 
     @inlinable
-    init(countsMisses: Bool, function: FunctionFingerprint? = nil, tags: Set<String>? = nil) {
+    init(revalidateBelow: UInt64, countsMisses: Bool, function: FunctionFingerprint? = nil, tags: Set<String>? = nil) {
+        self.revalidateBelow = revalidateBelow
         self.tags = tags
         self.countsMisses = countsMisses
         self.function = function

@@ -81,4 +81,6 @@ struct MemoryRecord: Sendable {
 @usableFromInline
 enum ValueOrigin: UInt8, Sendable {
     case loader, tier, set
+    /// The loader of a shared cache, whose tier cannot have the value.
+    case unshared
 }

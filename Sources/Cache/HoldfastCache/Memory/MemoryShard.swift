@@ -94,17 +94,17 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
     func fastRead(
         _ key: Key,
         hash: UInt64,
-        revalidateBelow: UInt64,
         by reader: FastReader,
-        now: () -> Int64
+        now: () -> Int64,
+        isInLoader: () -> Bool
     ) -> (FastRead, slot: Int32) {
         let slot = self.slot(of: key, hash: hash)
         if slot < 0 { return (.miss, slot) }
         let result: FastRead = self.withEntry(in: slot) { entry in
             let (generation, end) = (entry.pointee.generation, entry.pointee.fastReadUntil)
-            guard generation >= revalidateBelow, end == .max || now() < end else { return .slowPath }
+            guard generation >= reader.revalidateBelow, end == .max || now() < end else { return .slowPath }
             // A loader inherits the tags of what it reads.
-            if entry.pointee.isTagged, !self.table.admits(slot, generation: generation) || RunningLoader.exists {
+            if entry.pointee.isTagged, !self.table.admits(slot, generation: generation) || isInLoader() {
                 return .slowPath
             }
             if let function = reader.function, self.table.conflicts(slot, with: function) { return .slowPath }
@@ -129,57 +129,26 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
     mutating func access(
         _ boxed: BoxedKey,
         by access: inout EntryAccess,
-        onRemoval: (@Sendable (Key, Value, RemovalCause) -> Void)?,
+        removed: inout Removals<Key, Value>,
         body: (inout EntryAccess, inout EntryTable) -> Void
     ) {
-        let slot = self.slot(of: boxed.unboxed(), hash: boxed.hash)
-        if slot >= 0 { access.present = self.copy(of: slot) }
+        let key = boxed.unboxed(as: Key.self)
+        let slot = self.slot(of: key, hash: boxed.hash)
+        if slot >= 0 {
+            access.present = self.withEntry(in: slot) {
+                let content = $0.pointee.content.boxed(isOptional: self.isOptional)
+                return FoundEntry(content: content, generation: $0.pointee.generation, in: slot, of: self.table)
+            }
+        }
         body(&access, &self.table)
-        if let edit = access.edit.take() {
-            access.afterUnlock = self.apply(edit, to: boxed, in: slot, onRemoval: onRemoval)
+        switch access.edit {
+        case .store(let content, let attributes)?:
+            self.store(key, hash: boxed.hash, content: Content(content), attributes: attributes, removed: &removed)
+        case _ where slot < 0, nil: break
+        case .remove(let event)?: self.take(slot, event: event, removed: &removed)
+        case .confirm(let generation)?: self.entries[Int(slot)]?.generation = generation
+        case .setLifetime(let lifetime)?: self.setLifetime(lifetime, in: slot)
         }
-    }
-
-    // Not inlined, because a generic function looks up all its types at its start.
-    @usableFromInline
-    @inline(never)
-    func copy(of slot: Int32) -> FoundEntry {
-        self.withEntry(in: slot) {
-            let content = $0.pointee.content.boxed(isOptional: self.isOptional)
-            return FoundEntry(
-                content: content,
-                record: self.table.record(slot),
-                generation: $0.pointee.generation,
-                slot: slot
-            )
-        }
-    }
-
-    /// - Returns: What reports and frees the entries that were removed.
-    @inlinable
-    @inline(never)
-    mutating func apply(
-        _ edit: EntryAccess.Edit,
-        to key: BoxedKey,
-        in slot: Int32,
-        onRemoval: (@Sendable (Key, Value, RemovalCause) -> Void)?
-    ) -> () -> Void {
-        var removed = Removals<Key, Value>()
-        switch edit {
-        case .store(let content, let attributes):
-            self.store(
-                key.unboxed(),
-                hash: key.hash,
-                content: Content(content),
-                attributes: attributes,
-                removed: &removed
-            )
-        case _ where slot < 0: break
-        case .remove(let event): self.take(slot, event: event, removed: &removed)
-        case .confirm(let generation): self.entries[Int(slot)]?.generation = generation
-        case .setLifetime(let lifetime): self.setLifetime(lifetime, in: slot)
-        }
-        return { if let onRemoval { removed.announce(to: onRemoval) } }
     }
 
     @usableFromInline
@@ -264,18 +233,6 @@ struct MemoryShard<Key: Hashable & Sendable, Value: Sendable>: ~Copyable, Sendab
         while let victim = self.table.nextVictim() {
             self.clear(victim, event: .init(.evicted, at: attributes.storedAt), removed: &removed)
         }
-    }
-
-    /// Removes the entry of a key.
-    @inlinable
-    mutating func remove(
-        _ key: Key,
-        hash: UInt64,
-        event: KeyHistory.Event,
-        removed: inout Removals<Key, Value>
-    ) {
-        let slot = self.slot(of: key, hash: hash)
-        if slot >= 0 { self.take(slot, event: event, removed: &removed) }
     }
 
     /// The keys of entries, loads in progress and failures, in no order and possibly repeated.

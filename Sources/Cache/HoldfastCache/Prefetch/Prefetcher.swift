@@ -35,7 +35,7 @@ public final class Prefetcher<Key: Hashable & Sendable, Value: Sendable>: Sendab
     }
 
     private let cache: Cache<Key, Value>
-    private let loader: KeyLoader<Key, Value>
+    private let loader: BoxedLoader
     private let limit: Int
     private let predictor: Mutex<AccessPredictor<Key>>
     private let loads = Atomic(0)
@@ -76,18 +76,21 @@ public final class Prefetcher<Key: Hashable & Sendable, Value: Sendable>: Sendab
             self.loads.subtract(1, ordering: .relaxed)
             return
         }
-        self.cache.service.tasks.add {
+        self.cache.core.service.tasks.add {
             defer { self.loads.subtract(1, ordering: .relaxed) }
             // No caller waits for the error; a caller that needs the key loads it again.
             let options = options ?? self.cache.options
-            let results = try? await self.cache.loadAhead(
-                Set(keys),
+            let keys = Array(Set(keys))
+            let results = try? await self.cache.core.loadAhead(
+                keys.map { self.cache.typed.box($0) },
                 options: options,
                 isWarming: false,
                 loader: self.loader
             )
             self.predictor.withLock { predictor in
-                for case (let key, .success(true)) in results ?? [:] { predictor.loadedAhead(key) }
+                for case (let key, .success(let content)) in zip(keys, results ?? []) where content.hasValue {
+                    predictor.loadedAhead(key)
+                }
             }
         }
     }

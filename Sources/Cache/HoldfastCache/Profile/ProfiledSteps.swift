@@ -2,12 +2,12 @@
 
 import Holdfast
 
-extension ErasedCache {
+extension CacheCore {
     /// Begins a step for some keys; `nil` while no profile runs, and the keys are not evaluated then.
     ///
     /// Keys have the same groups as in a ``MemoryProfile``.
     func begin(_ step: TimeProfile.Step, of keys: @autoclosure () -> [BoxedKey]) -> TimeProfiler.Span? {
-        self.service.timers.profiler.begin(step, of: self.name) { keys().map(self.profileGroup) }
+        self.service.timers.profiler.begin(step, of: self.name) { keys().map(self.memory.profileGroup) }
     }
 
     /// Measures the wait for other processes that load keys, of which the reads of the tier during it are a part.

@@ -109,7 +109,7 @@ extension CacheService {
     }
 
     /// Records a profile that includes a further lock service.
-    func profile(for duration: Duration, including locks: LockService?) async throws -> ServiceProfile {
+    package func profile(for duration: Duration, including locks: LockService?) async throws -> ServiceProfile {
         var profilers = [self.timers.profiler]
         for case let profiler? in [self.locks?.profiler, locks?.profiler] where profilers.last !== profiler {
             profilers.append(profiler)

@@ -9,7 +9,7 @@ import Synchronization
 ///
 /// It reports at its start, then at a slow pace, and at a fast one while an operator watches. On a tier of the user's own it sleeps until the
 /// bus announces a request, because such a tier gets no calls that nobody has asked for.
-final class OperatorResponder: Sendable {
+package final class OperatorResponder: Sendable {
     /// What the responder remembers while an operator watches.
     private struct Session {
         /// Until when it goes on although the tier fails.
@@ -56,10 +56,10 @@ final class OperatorResponder: Sendable {
     var error: (any Error)? { self.failure.withLock { $0 }.flatMap { self.clock.now < $0.until ? $0.error : nil } }
 
     /// Whether the first report is still on its way; operators would not notice a crash before it.
-    var isStarting: Bool { self.exchange.isKnownToCommands && !self.hasTried.load(ordering: .relaxed) }
+    package var isStarting: Bool { self.exchange.isKnownToCommands && !self.hasTried.load(ordering: .relaxed) }
 
     /// Notes that the service stops because of an error; a cancellation is an orderly end.
-    func noteEnd(by error: any Error) {
+    package func noteEnd(by error: any Error) {
         guard !(error is CancellationError), !Task.isCancelled else { return }
         self.finalError.withLock { $0 = $0 ?? ErrorLabel.of(error) }
     }
@@ -99,7 +99,7 @@ final class OperatorResponder: Sendable {
                 if self.clock.now < session.end {
                     next = self.clock.now.after(ReportExchange.reportInterval)
                 } else {
-                    if session.reportedAt != nil { for cache in service.caches { cache.endHotKeys() } }
+                    if session.reportedAt != nil { for cache in service.caches { cache.memory.endHotKeys() } }
                     session = Session()
                     next = self.exchange.isKnownToCommands ? self.clock.now.after(ReportExchange.idleInterval) : nil
                 }

@@ -240,7 +240,7 @@ extension CacheService {
     }
 
     /// Keeps the calls that a shutdown cancels from counting as failures in the reports.
-    func noteShutdown() {
+    package func noteShutdown() {
         (self.state.withLock { $0.otherLocks } ?? self.locks?.locks)?.noteShutdown()
         self.storageCalls.noteShutdown()
         for cache in self.caches { cache.calls.noteShutdown() }
@@ -264,27 +264,35 @@ extension ProcessReport {
     }
 }
 
-extension Cache {
+extension CacheCore {
+    /// The state for a report to operators; hot keys are counted from the first call on.
     func stateForOperators(withKeys: Bool) -> ProcessReport.CacheState {
         let statistics = self.statistics()
         let figures = CacheFigures(statistics)
         var state = ProcessReport.CacheState(name: self.name, shared: self.tierClient != nil, figures: figures)
         (state.broadcast, state.unbounded) = (self.isBroadcast, statistics.unit == .entries)
+        self.calls.setOpenCalls(self.openLoads, of: .load)
         var calls = self.calls.recent
         state.recent = calls.removeValue(forKey: CallKind.load.name) ?? RecentCalls()
-        state.calls = calls.merging(self.source?.behind?.attempts.recent ?? [:]) { $1 }
+        state.calls = calls.merging(self.source?.recentAttempts ?? [:]) { $1 }
         state.figures[.loadFailures] = self.calls.failures(of: .load)
         guard withKeys, self.isShared else { return state }
-        let sample = self.access.continueHotKeys()
+        self.memory.addHotKeys(to: &state)
+        state.letters = (self.source?.deadLetters ?? []).suffix(ProcessReport.maximumLetters).reversed().map {
+            ProcessReport.Letter(key: $0.key.name, error: $0.error.map(ErrorLabel.of))
+        }
+        return state
+    }
+}
+
+extension TypedMemory {
+    func addHotKeys(to state: inout ProcessReport.CacheState) {
+        let sample = self.observation.continueHotKeys()
         state.sampled = UInt32(clamping: sample.reads)
         state.hot = sample.keys.counts.filter { $0.value > 1 && $0.value * 100 >= sample.reads }
             .sorted { $0.value > $1.value }.prefix(ProcessReport.maximumHotKeys)
             .map { ProcessReport.HotKey(key: self.box($0.key).name, reads: UInt32(clamping: $0.value)) }
-        state.letters = self.deadLetters().suffix(ProcessReport.maximumLetters).reversed().map {
-            ProcessReport.Letter(key: self.box($0.change.key).name, error: $0.error.map(ErrorLabel.of))
-        }
-        return state
     }
 
-    func endHotKeys() { self.access.endHotKeys() }
+    func endHotKeys() { self.observation.endHotKeys() }
 }

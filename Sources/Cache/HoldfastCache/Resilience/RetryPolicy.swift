@@ -75,11 +75,11 @@ public struct RetryPolicy: Sendable, Hashable {
 }
 
 /// The kind of a call of a tier.
-enum TierCall: Sendable {
+package enum TierCall: Sendable {
     case read, write, removal
     /// A write whose caller takes a refusal as proof that nothing was written.
     case conditionalChange
 
     /// Makes the call.
-    typealias Body<Answer> = @Sendable (any CacheTier) async throws -> Answer
+    package typealias Body<Answer> = @Sendable (any CacheTier) async throws -> Answer
 }

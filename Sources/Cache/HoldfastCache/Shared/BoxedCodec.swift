@@ -5,6 +5,8 @@ struct BoxedCodec: Sendable {
     let id: UInt8
     /// Whether it is an ``InteropCodec``.
     let isInterop: Bool
+    /// The fingerprint of the type of the values; see ``ValueShape``.
+    let shape: UInt64
     /// Encodes a value.
     let encode: @Sendable (BoxedContent) throws -> [UInt8]
     /// Decodes and validates a value.
@@ -12,7 +14,9 @@ struct BoxedCodec: Sendable {
 
     init<Value: Sendable>(_ codec: some CacheCodec<Value>, validation: (@Sendable (Value) throws -> Void)?) {
         let isOptional = Content<Value>.isOptional
-        (self.id, self.isInterop) = (codec.id, codec is any InteropCodec)
+        self.id = codec.id
+        self.isInterop = codec is any InteropCodec
+        self.shape = ValueShape(of: codec).fingerprint
         self.encode = { try codec.encode($0.get(as: Value.self)) }
         self.decode = { bytes throws(ValueRejection) in
             let value: Value

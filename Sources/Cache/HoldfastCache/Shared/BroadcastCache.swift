@@ -54,53 +54,36 @@ extension CacheService {
                 "a broadcast cache cannot order the writes of several processes; change the source, then remove the key"
             )
         }
-        let peers = BusPeers<Key>(
-            namespace: name,
-            bus: self.bus,
-            names: try configuration.hiddenNames(in: name),
-            keyName: { $0.name },
-            keyNamed: { Key(cacheKey: $0) }
-        )
-        return try self.add(Cache(name: name, configuration: configuration, service: self, peers: peers)) { _ in }
+        let peers = BusPeers(namespace: name, bus: self.bus, names: try configuration.hiddenNames(in: name))
+        let cache = Cache(name: name, configuration: configuration, sharing: .init(peers: peers), service: self) {
+            $0.accessor
+        }
+        return try self.add(cache) { _ in }
     }
 }
 
 /// The other processes of a broadcast cache.
 ///
 /// Without a tier there are no versions: every message is newer than what its receiver has.
-@usableFromInline
-final class BusPeers<Key: Hashable & Sendable>: Sendable {
+final class BusPeers: Sendable {
     /// The version in all messages; the one above it stands for a change that has failed.
     private static var version: UInt64 { .max - 1 }
 
     private let namespace: String
     private let bus: BusPort?
     let names: HiddenNames?
-    /// The text of a key.
-    let keyName: @Sendable (Key) -> String
-    /// The key with a text.
-    let keyNamed: @Sendable (String) -> Key?
 
-    init(
-        namespace: String,
-        bus: BusPort?,
-        names: HiddenNames?,
-        keyName: @escaping @Sendable (Key) -> String,
-        keyNamed: @escaping @Sendable (String) -> Key?
-    ) {
+    init(namespace: String, bus: BusPort?, names: HiddenNames?) {
         self.namespace = namespace
         self.bus = bus
         self.names = names
-        self.keyName = keyName
-        self.keyNamed = keyNamed
     }
 
-    /// Tells them that a key was set or removed.
-    @usableFromInline
-    func changed(_ key: Key) { self.publish(.changed(key: self.keyName(key), version: Self.version)) }
+    /// Tells them that the key with a text was set or removed.
+    func changed(_ text: String) { self.publish(.changed(key: text, version: Self.version)) }
 
-    /// Tells them that a key was expired.
-    func expired(_ key: Key) { self.publish(.expired(key: self.keyName(key), version: Self.version)) }
+    /// Tells them that the key with a text was expired.
+    func expired(_ text: String) { self.publish(.expired(key: text, version: Self.version)) }
 
     /// Tells them of an invalidation.
     func invalidated(_ scope: InvalidationScope) { self.publish(.invalidated(scope, generation: Self.version)) }
@@ -125,12 +108,12 @@ final class BusPeers<Key: Hashable & Sendable>: Sendable {
     }
 }
 
-extension Cache {
+extension CacheCore {
     /// Applies a change by another process to a broadcast cache.
-    func receive(_ change: BusMessage.Change, from peers: BusPeers<Key>) {
+    func receive(_ change: BusMessage.Change, from peers: BusPeers) {
         switch peers.revealing(change) {
-        case .changed(let name, _): if let key = peers.keyNamed(name) { self.drop(self.box(key), olderThan: .max) }
-        case .expired(let name, _): if let key = peers.keyNamed(name) { self.expire(self.box(key), olderThan: .max) }
+        case .changed(let name, _): if let key = self.memory.key(withText: name) { self.drop(key, olderThan: .max) }
+        case .expired(let name, _): if let key = self.memory.key(withText: name) { self.expire(key, olderThan: .max) }
         case .invalidated(let scope, _):
             self.invalidate(scope, generation: .max, from: .message)
         case .refreshed, .unknown: break
@@ -144,8 +127,7 @@ extension Cache {
     func dropUnconfirmable() {
         self.generations.invalidateAll()
         self.generations.requireRevalidation()
-        let now = self.now
-        self.changeAll { $0.removeAll(.init(.elsewhere, at: now), removed: &$1) }
+        self.memory.removeAll(.init(.elsewhere, at: self.now), supersedingLoads: false)
     }
 }
 

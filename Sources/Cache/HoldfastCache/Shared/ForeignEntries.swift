@@ -14,7 +14,7 @@ import Synchronization
 ///   the first load of a key is not announced.
 ///
 /// The looks become rarer and then end while they find nothing.
-final class ForeignEntries: Sendable {
+package final class ForeignEntries: Sendable {
     private static let shortestPause: Duration = .seconds(1)
     private static let longestPause: Duration = .seconds(60)
     /// The number of looks in a row that find nothing before the last one.
@@ -39,7 +39,7 @@ final class ForeignEntries: Sendable {
     }
 
     /// Follows a change that a process with other names has announced.
-    func follow(_ change: BusMessage.Change, in cache: any ErasedCache) {
+    func follow(_ change: BusMessage.Change, in cache: CacheCore) {
         self.quietLooks.store(0, ordering: .relaxed)
         if case .refreshed = change { return self.wakeup.wake(.signal) }
         cache.tierClient?.recovery.begin(.all)
@@ -47,7 +47,7 @@ final class ForeignEntries: Sendable {
     }
 
     /// Looks for foreign entries, until the task is cancelled.
-    func run(for cache: any ErasedCache) async {
+    func run(for cache: CacheCore) async {
         await self.look(in: cache)
         self.firstLook.remove("")
         while await !self.wakeup.wait().contains(.cancelled) {
@@ -59,7 +59,7 @@ final class ForeignEntries: Sendable {
         }
     }
 
-    private func look(in cache: any ErasedCache) async {
+    private func look(in cache: CacheCore) async {
         guard let tierClient = cache.tierClient, (try? await Self.areThere(in: tierClient)) == true else {
             self.quietLooks.add(1, ordering: .relaxed)
             return
@@ -84,7 +84,7 @@ final class ForeignEntries: Sendable {
             let sample = Array(foreign.shuffled().prefix(Self.entriesOfPage))
             if !sample.isEmpty {
                 let reading = try await tier.read(sample, in: namespace, for: .inspection)
-                let verdicts = try await reading.verdicts(on: sample, in: namespace, limit: CacheLimits.largestValue) {
+                let verdicts = try await reading.verdicts(on: sample, in: KnownCache(namespace)) {
                     try await tier.marks(of: $0, in: namespace)
                 }
                 if verdicts.contains(where: { $0.valid != nil }) { return true }

@@ -13,7 +13,7 @@ import HoldfastCore
 /// 3. A removal does not read the entry. In a cache with write-through it therefore begins a whole hold-off.
 ///
 /// Memcached knows this as the hold-off time of a delete.
-struct HoldOff: Sendable {
+package struct HoldOff: Sendable {
     /// The least that is left of a hold-off that has ended during a load, whose value is then only for those who wait.
     fileprivate static let shortest: Duration = .milliseconds(1)
 
@@ -56,7 +56,7 @@ struct HoldOff: Sendable {
 
 extension HoldOff {
     /// The hold-off of an operator's removal, which knows nothing of the cache.
-    init(lasting duration: Duration) { self.init(loadLease: duration / 4, codec: 0) }
+    package init(lasting duration: Duration) { self.init(loadLease: duration / 4, codec: 0) }
 }
 
 extension KeyState {
@@ -70,7 +70,7 @@ extension EntryMetadata {
     /// The metadata of the same entry with a hold-off, which ends its freshness, and after a time at the latest.
     ///
     /// The time for which the entry is kept as a stale value counts from then on.
-    func holdingOff(for duration: Duration?, freshForAtMost longest: Duration) -> EntryMetadata {
+    package func holdingOff(for duration: Duration?, freshForAtMost longest: Duration) -> EntryMetadata {
         guard let duration else { return self }
         let limit = min(duration, longest).nanoseconds
         var metadata = self
@@ -82,27 +82,14 @@ extension EntryMetadata {
     }
 }
 
-extension TierEntry {
-    /// The rest of the hold-off of the entry, for which the first bytes of its payload are enough; `nil` without one.
-    package var holdOff: Duration? {
-        var reader = ByteReader((self.payload ?? [])[...])
-        guard let (head, _) = try? Envelope.readHead(from: &reader), head.holdOff > self.age.nanoseconds else {
-            return nil
-        }
-        return .nanoseconds(head.holdOff) - self.age
-    }
-}
-
-extension Cache {
+extension CacheCore {
     /// Makes the next read of a key load it, and keeps its value for a loader that fails or is late.
     ///
     /// It is the hold-off of a cache without a tier.
-    func endFreshness(of key: Key) {
-        defer { self.peers?.changed(key) }
-        let boxed = self.box(key)
+    func endFreshness(of key: BoxedKey) {
         let now = self.now
-        self.access(boxed) { entry, table in
-            entry.forgotten = table.loads.supersede(boxed)
+        self.access(key) { entry, table in
+            entry.forgotten = table.loads.supersede(key)
             guard let present = entry.present else { return }
             var lifetime = present.record.lifetime
             lifetime.expire(at: now, from: present.record.storedAt)

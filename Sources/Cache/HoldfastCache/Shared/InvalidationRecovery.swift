@@ -7,13 +7,14 @@ import Synchronization
 /// Repeats the removals and invalidations of a cache that failed, until the tier has them.
 ///
 /// Meanwhile this process does not use the entries of the tier that they concern. FusionCache calls this auto-recovery.
-final class InvalidationRecovery: TierRoute {
+package final class InvalidationRecovery: TierRoute {
     /// The optional parts of the cache that its changes concern.
     struct Parts {
         let retention: TagRetention?
         let holdOff: HoldOff?
         let names: HiddenNames?
         let foreignEntries: ForeignEntries?
+        let dependents: TierDependents?
     }
 
     private struct State {
@@ -26,11 +27,12 @@ final class InvalidationRecovery: TierRoute {
         var attempts = (begun: 0, ended: 0)
     }
 
-    let namespace: String
-    let holdOff: HoldOff?
-    let names: HiddenNames?
-    let foreignEntries: ForeignEntries?
-    private let tier: GuardedTier
+    package let namespace: String
+    package let holdOff: HoldOff?
+    package let names: HiddenNames?
+    package let foreignEntries: ForeignEntries?
+    package let dependents: TierDependents?
+    private let tier: TierWithBreaker
     private let bus: BusPort?
     private let retention: TagRetention?
     private let timers: CacheTimers
@@ -40,11 +42,12 @@ final class InvalidationRecovery: TierRoute {
     private let wake = Wakeup()
     private let attemptEnded = Wakeup()
 
-    init(_ namespace: String, tier: GuardedTier, parts: Parts, service: CacheService) {
+    init(_ namespace: String, tier: TierWithBreaker, parts: Parts, service: CacheService) {
         self.holdOff = parts.holdOff
         self.retention = parts.retention
         self.names = parts.names
         self.foreignEntries = parts.foreignEntries
+        self.dependents = parts.dependents
         self.namespace = namespace
         self.tier = tier
         self.bus = service.bus
@@ -165,11 +168,12 @@ final class InvalidationRecovery: TierRoute {
         }
     }
 
-    func send<Answer: Sendable>(_ kind: TierCall, call: @escaping TierCall.Body<Answer>) async throws -> Answer {
+    package func send<Answer: Sendable>(_ kind: TierCall, call: @escaping TierCall.Body<Answer>) async throws -> Answer
+    {
         try await self.tier.probe(call)
     }
 
-    func enqueue(_ change: BusMessage.Change) { self.bus?.publish(change, in: self.namespace) }
+    package func enqueue(_ change: BusMessage.Change, in namespace: String) { self.bus?.publish(change, in: namespace) }
 
     /// Waits until nothing is pending, or until a time.
     ///

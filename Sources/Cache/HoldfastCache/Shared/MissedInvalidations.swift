@@ -52,7 +52,7 @@ final class MissedInvalidations: Sendable {
     }
 }
 
-extension Cache {
+extension CacheCore {
     /// Handles a known loss of messages.
     func messagesWereLost(_ loss: BusPort.Loss) {
         guard self.tierClient != nil || self.peers != nil else { return }

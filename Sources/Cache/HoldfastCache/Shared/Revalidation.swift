@@ -6,6 +6,8 @@ import Synchronization
 ///
 /// At the end of an interval, each entry in memory has to be read from the tier again before it is served. Shortly
 /// before that, a ``MemoryCheck`` confirms those that have not changed. The limit holds even if the check fails or is late.
+///
+/// Without a bus, and while it is down, each sweep ends an interval.
 struct Revalidation {
     /// When the interval of the caches without a check began, and that of the others.
     private var uncheckedSince: Int64
@@ -20,8 +22,12 @@ struct Revalidation {
 
     /// Does what is due at a sweep of the service.
     mutating func advance(to now: Int64, in service: CacheService) {
-        guard let bus = service.bus else { return }
-        guard bus.isListening else {
+        if service.bus == nil {
+            // Nobody else changes a tier in the memory of this process.
+            let isAlone = service.tier?.traits.servers.first?.isInProcess ?? true
+            if isAlone || service.configuration.revalidationInterval == nil { return }
+        }
+        guard service.isListening else {
             for cache in service.caches { cache.requireRevalidation() }
             self = Revalidation(from: now)
             return
@@ -67,7 +73,7 @@ struct MemoryCheck: Sendable {
     /// The most entries of a cache that are compared; the others are read again when they are used.
     static let maximumEntries = 100_000
 
-    fileprivate let cache: any ErasedCache
+    fileprivate let cache: CacheCore
     fileprivate let tierClient: TierClient
     /// The generation of this process at the beginning.
     fileprivate let start: UInt64
@@ -136,17 +142,19 @@ struct MemoryCheck: Sendable {
     }
 }
 
-extension Cache {
+extension CacheCore {
     func beginMemoryCheck() -> MemoryCheck? {
         guard let tierClient = self.tierClient else { return nil }
         // What is read from now on must not come from a replica that lacks an earlier change.
         tierClient.remoteChanges.noteAll()
         return MemoryCheck(cache: self, tierClient: tierClient, start: self.generations.advance()) {
-            self.entriesToCheck()
+            self.memory.entriesToCheck()
         }
     }
+}
 
-    private func entriesToCheck() -> [MemoryCheck.Entry] {
+extension TypedMemory {
+    func entriesToCheck() -> [MemoryCheck.Entry] {
         let limit = MemoryCheck.maximumEntries / self.shards.count
         return self.shards.flatMap { shard in
             shard.withLock { $0.validEntries(atMost: limit) }.map { entry, record in

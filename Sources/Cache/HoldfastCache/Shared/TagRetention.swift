@@ -7,7 +7,7 @@ import Synchronization
 ///
 /// That is the longest lifetime that any process has configured or has lately used; they agree on it in a record of the
 /// tier. A time that is too short costs loads, and brings no value back.
-final class TagRetention: Sendable {
+package final class TagRetention: Sendable {
     private struct State {
         /// The longest lifetime of the entries that this process has written, and when the last such entry ends.
         var written = (lifetime: Duration.zero, end: Int64.zero)
@@ -131,7 +131,9 @@ final class TagRetention: Sendable {
     }
 
     /// Makes the record name at least a retention for at least as long, and returns the retention that applies.
-    static func agree(on needed: Duration, for namespace: String, in tier: any CacheTier) async throws -> Duration {
+    package static func agree(on needed: Duration, for namespace: String, in tier: any CacheTier) async throws
+        -> Duration
+    {
         func timeToLive(of retention: Duration) -> Duration {
             min(retention * 2 + Self.longestPause * 4, CacheLimits.markLife)
         }

@@ -3,7 +3,7 @@
 import HoldfastCore
 
 /// The way of changes to the tier of one cache, and from there to the other processes.
-protocol TierRoute: Sendable {
+package protocol TierRoute: Sendable {
     /// The name of the cache.
     var namespace: String { get }
     /// The hold-off that follows each removal; `nil` unless the cache is known to have write-through.
@@ -12,19 +12,22 @@ protocol TierRoute: Sendable {
     var names: HiddenNames? { get }
     /// What looks for entries with other names after a change; `nil` unless a service hides its names.
     var foreignEntries: ForeignEntries? { get }
+    /// The caches that follow the tags of this one; `nil` if the tier can keep no record of them.
+    var dependents: TierDependents? { get }
+
     /// Calls the tier.
     func send<Answer: Sendable>(_ kind: TierCall, call: @escaping TierCall.Body<Answer>) async throws -> Answer
     /// Queues a change for the bus as it is; use ``publish(_:of:)``.
-    func enqueue(_ change: BusMessage.Change)
+    func enqueue(_ change: BusMessage.Change, in namespace: String)
 }
 
 extension TierRoute {
-    var holdOff: HoldOff? { nil }
-    var foreignEntries: ForeignEntries? { nil }
+    package var holdOff: HoldOff? { nil }
+    package var foreignEntries: ForeignEntries? { nil }
 
     /// Notifies the other processes of a change.
     func publish(_ change: BusMessage.Change, of key: BoxedKey? = nil) {
-        self.enqueue(self.names?.concealing(change, of: key?.hidden) ?? change)
+        self.enqueue(self.names?.concealing(change, of: key?.hidden) ?? change, in: self.namespace)
         self.foreignEntries?.note(change)
     }
 }
@@ -33,7 +36,7 @@ extension TierRoute {
 ///
 /// Every change takes this way: those of callers, loads, writers, the recovery and operators. Create it before the
 /// first read that the change depends on.
-struct TierChange: Sendable {
+package struct TierChange: Sendable {
     /// What follows an error, after which the tier may or may not have the change.
     enum FailurePolicy {
         /// All processes drop the key, and the recovery removes it from the tier.
@@ -45,24 +48,32 @@ struct TierChange: Sendable {
     }
 
     /// A write of one key.
-    struct Entry {
-        let key: BoxedKey
-        var write: TierWrite
+    package struct Entry {
+        package let key: BoxedKey
+        package var write: TierWrite
         /// What memory gets; `nil` if the write removes or expires the entry.
         var update: TierUpdate?
         /// Whether the write only makes the entry stale.
-        var isExpiry = false
+        package var isExpiry = false
         /// The ``CacheOptions/hardTimeout`` of the call, which counts if it is longer than that of the cache.
         var loadTimeout = Duration.zero
+
+        package init(key: BoxedKey, write: TierWrite, isExpiry: Bool = false) {
+            self.key = key
+            self.write = write
+            self.isExpiry = isExpiry
+        }
     }
 
     var onFailure = FailurePolicy.remove
+    /// Whether the change waits in a journal, so that its entry must outlast the time to live.
+    var isQueued = false
     /// Whether the other processes get a message.
     var isAnnounced = true
     /// The hold-off that removals begin, if it is not that of the route.
-    var holdOff: HoldOff?
+    package var holdOff: HoldOff?
     /// The memory that follows the change; `nil` for operators and the recovery.
-    let cache: (any ErasedCache)?
+    let cache: CacheCore?
     /// The invalidation generation of this process before the change.
     let generation: UInt64
     private let route: any TierRoute
@@ -76,14 +87,14 @@ struct TierChange: Sendable {
     ///
     /// A load passes the time at which it began. It replaces no failed removal, because its message lets other processes
     /// keep their stale values.
-    init(_ cache: any ErasedCache, tierClient: TierClient, since start: Int64? = nil) {
+    init(_ cache: CacheCore, tierClient: TierClient, since start: Int64? = nil) {
         (self.cache, self.route, self.recovery) = (cache, tierClient, tierClient.recovery)
         (self.generation, self.start) = (cache.generations.current, start ?? cache.now)
         self.pending = start == nil ? tierClient.recovery.pending.last : 0
     }
 
     /// Begins a change of keys by their names, which no memory of this process has to follow.
-    init(on route: any TierRoute, recovery: InvalidationRecovery? = nil) {
+    package init(on route: any TierRoute, recovery: InvalidationRecovery? = nil) {
         (self.cache, self.route, self.recovery) = (nil, route, recovery)
         (self.generation, self.start, self.pending) = (0, 0, recovery?.pending.last ?? 0)
     }
@@ -93,7 +104,7 @@ struct TierChange: Sendable {
     /// Writes at most ``CacheLimits/maximumBatch`` entries.
     ///
     /// - Returns: The new version of each, in order; `nil` where the tier has refused the write.
-    func write(_ entries: [Entry]) async throws -> [UInt64?] {
+    package func write(_ entries: [Entry]) async throws -> [UInt64?] {
         guard let first = entries.first else { return [] }
         try await self.removeOtherNames(of: entries.map(\.key), besides: entries.map(\.write.key))
         let (namespace, watches) = (self.route.namespace, self.cache?.tierClient?.watches)
@@ -126,7 +137,7 @@ struct TierChange: Sendable {
     ///
     /// - Returns: The versions of the tombstones, in order.
     @discardableResult
-    func remove(_ keys: [BoxedKey]) async throws -> [UInt64] {
+    package func remove(_ keys: [BoxedKey]) async throws -> [UInt64] {
         try await self.removeOtherNames(of: keys, besides: keys.map(\.name))
         return try await self.removeNames(of: keys)
     }
@@ -181,11 +192,15 @@ struct TierChange: Sendable {
     ///
     /// - Returns: The last new generation.
     @discardableResult
-    func invalidate(_ scopes: [InvalidationScope]) async throws -> UInt64 {
+    package func invalidate(_ scopes: [InvalidationScope]) async throws -> UInt64 {
         let namespace = self.route.namespace
         let calls = self.calls(for: scopes)
         var generations: [UInt64] = []
         var unconfirmed: CacheError?
+        let tags = scopes.compactMap { if case .tag(let tag) = $0 { tag } else { nil } }
+        let dependents = tags.isEmpty ? nil : self.route.dependents
+        // Beside the invalidation, so that a cache without dependents takes no longer; but no call waits during an outage.
+        async let earlyList = self.cache?.tierClient?.tier.isDown == true ? nil : dependents?.all()
         do {
             // The tier cannot tell from a hash that a tag is too long.
             for scope in scopes where self.route.names != nil { try CacheLimits.check(scope, in: namespace) }
@@ -200,6 +215,8 @@ struct TierChange: Sendable {
                 }
             }
             if let unconfirmed { throw unconfirmed }
+            // After the source, or a page could be made anew of its old part.
+            try await dependents?.invalidate(tags, in: earlyList, on: self.route)
         } catch {
             for scope in scopes { self.commit(.invalidated(scope, generation: .max), of: nil, failure: error) }
             throw error

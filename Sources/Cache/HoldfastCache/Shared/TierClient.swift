@@ -9,11 +9,18 @@ import Synchronization
 final class TierClient: Sendable {
     /// The name of the cache, which is also its namespace in the tier.
     let namespace: String
-    let tier: GuardedTier
+    let tier: TierWithBreaker
     /// Notifies other processes; `nil` without a bus.
     let bus: BusPort?
     /// Repeats removals that failed.
     let recovery: InvalidationRecovery
+    /// The shared caches whose entries are made of those of this one; `nil` if the tier can keep no record of them.
+    let dependents: TierDependents?
+    let followed = FollowedTables()
+    /// Whether the keys of the tier belong to a program in another language too.
+    let hasForeignKeys: Bool
+    /// The options of the cache.
+    private let options: CacheOptions
     private let codec: BoxedCodec
     let packing: ValuePacking
     /// The names of keys and tags outside of the process; `nil` unless the cache encrypts.
@@ -26,7 +33,7 @@ final class TierClient: Sendable {
     /// The lease of the lock under which a key is loaded.
     let loadLease: Duration
     /// The lock service that guards the loads; `nil` if the tier does, or nothing.
-    let loadLocks: GuardedLocks?
+    let loadLocks: LocksWithBreaker?
     /// Whether the tier or a lock service lets one process load a key for all.
     let hasLoadGuard: Bool
     /// The hold-off that follows each removal; `nil` unless writes wait for the source.
@@ -54,11 +61,15 @@ final class TierClient: Sendable {
         _ name: String,
         configuration: CacheConfiguration<Key, Value>,
         codec: some CacheCodec<Value>,
-        tier: GuardedTier,
+        tier: TierWithBreaker,
         service: CacheService
     ) throws(CacheError) {
         let names = try configuration.hiddenNames(in: name)
+        let tier = tier.forCache(name, watchedIn: service.tasks)
         self.names = names
+        self.options = configuration.options
+        self.hasForeignKeys = tier.traits.servers.contains(where: \.hasForeignKeys)
+        self.dependents = TierDependents(of: name, in: tier.tier, hidesNames: names != nil, service: service)
         self.foreignEntries = names.map { _ in ForeignEntries() }
         (self.namespace, self.tier, self.bus, self.writer) = (name, tier, service.bus, service.name)
         self.retention = TagRetention(of: name, configuration: configuration, in: service)
@@ -75,28 +86,29 @@ final class TierClient: Sendable {
             retention: self.retention,
             holdOff: self.holdOff,
             names: names,
-            foreignEntries: self.foreignEntries
+            foreignEntries: self.foreignEntries,
+            dependents: self.dependents
         )
         self.recovery = InvalidationRecovery(name, tier: tier, parts: parts, service: service)
         self.codec = BoxedCodec(codec, validation: configuration.validation)
         self.packing = ValuePacking(configuration)
         self.feeds = FeedBacklogs(clock: service.clock)
         (self.maximumValue, self.loadLease) = (configuration.maximumSharedValue, configuration.loadLease)
-        self.keyNamed = { text in Key(cacheKey: text).map { BoxedKey($0, hash: Cache<Key, Value>.hash($0)) } }
+        self.keyNamed = { text in Key(cacheKey: text).map { BoxedKey($0, hash: BoxedKey.hash(of: $0)) } }
         let group = names == nil ? configuration.group : nil
         self.group = { name in group.flatMap { Key(cacheKey: name).map($0) } }
         self.meter = LayerMeter(cache: name, clock: service.clock, observer: service.observer)
     }
 
     /// The result of a read of one key.
-    enum Lookup: Sendable {
+    enum Finding: Sendable {
         /// A valid entry.
         indirect case found(TierValue)
         /// No entry, or an invalid one.
         case nothing(KeyState)
         /// Bytes that are not an entry of this cache, or one of another version of the program.
         case unreadable(KeyState)
-        /// The tier is down.
+        /// The tier is down, or the server of this key.
         case unavailable(any Error)
 
         /// The condition of a later write; `nil` when the tier is down.
@@ -110,14 +122,14 @@ final class TierClient: Sendable {
     }
 
     /// Whether a load or an update may write over what it has read; see ``InteropCodec``.
-    func mayReplace(_ lookup: Lookup) -> Bool {
+    func mayReplace(_ lookup: Finding) -> Bool {
         if case .unreadable = lookup { !self.codec.isInterop } else { true }
     }
 
     /// Calls the tier, and measures the duration.
     ///
-    /// - Throws: As ``GuardedTier/ask(_:by:call:)``. Calls that the circuit breaker rejects are not measured.
-    func ask<Answer: Sendable>(
+    /// - Throws: As ``TierWithBreaker/request(_:by:call:)``. Calls that the circuit breaker rejects are not measured.
+    func request<Answer: Sendable>(
         _ kind: TierCall,
         about names: @autoclosure () -> [String] = [],
         by budget: TimeoutBudget? = nil,
@@ -125,7 +137,7 @@ final class TierClient: Sendable {
     ) async throws -> Answer {
         let span = self.begin(.tier, of: names())
         defer { span?.end() }
-        return try await self.tier.ask(kind, by: budget) { tier in
+        return try await self.tier.request(kind, by: budget) { tier in
             try await self.meter.measure(kind == .read ? .tierRead : .tierWrite) { try await call(tier) }
         }
     }
@@ -139,7 +151,7 @@ final class TierClient: Sendable {
     ///   - budget: The timeout budget of the load that reads; `nil` for other callers.
     ///   - mayUseReplica: Whether a fresh entry may come from a replica.
     /// - Returns: The entry.
-    func lookUp(_ name: String, by budget: TimeoutBudget? = nil, mayUseReplica: Bool = false) async -> Lookup {
+    func lookUp(_ name: String, by budget: TimeoutBudget? = nil, mayUseReplica: Bool = false) async -> Finding {
         await self.lookUp([name], by: budget, mayUseReplica: mayUseReplica).first ?? .nothing(.empty)
     }
 
@@ -158,10 +170,10 @@ final class TierClient: Sendable {
         for purpose: TierReadPurpose = .lookup,
         by budget: TimeoutBudget? = nil,
         mayUseReplica: Bool = false
-    ) async -> [Lookup] {
+    ) async -> [Finding] {
         // Otherwise a start would load all that the tier has.
         await self.feeds.expected.wait(atMost: self.tier.timeout, on: self.clock.sleeper)
-        var lookups: [Lookup] = []
+        var lookups: [Finding] = []
         for batch in names.batches {
             do {
                 if mayUseReplica, let found = try await self.lookUpOnReplicas(batch, for: purpose, by: budget) {
@@ -179,7 +191,7 @@ final class TierClient: Sendable {
     }
 
     private func lookUpOnce(_ names: [String], for purpose: TierReadPurpose, budget: TimeoutBudget?) async throws
-        -> [Lookup]
+        -> [Finding]
     {
         let context = self.beginRead(for: purpose, by: budget)
         let reading = try await self.read(names, for: purpose, by: budget)
@@ -214,7 +226,7 @@ final class TierClient: Sendable {
     {
         var generation: UInt64?
         defer { self.missed.noteRead(of: generation) }
-        let reading = try await self.ask(.read, about: names, by: budget) { tier in
+        let reading = try await self.request(.read, about: names, by: budget) { tier in
             purpose.claimant?.willRequest(names)
             let reading = try await tier.read(names, in: self.namespace, for: purpose)
             for key in names { purpose.claimant?.note(reading.claims[key], for: key) }
@@ -225,19 +237,19 @@ final class TierClient: Sendable {
     }
 
     /// Judges and decodes what was read.
-    func lookups(of names: [String], in reading: TierReading, context: ReadContext) async throws -> [Lookup] {
+    func lookups(of names: [String], in reading: TierReading, context: ReadContext) async throws -> [Finding] {
         let verdicts = try await reading.verdicts(
             on: names,
-            in: self.namespace,
-            limit: self.maximumValue,
+            in: self.known,
             pending: context.pending
         ) { tags in
-            try await self.ask(.read, about: names, by: context.budget) {
+            try await self.request(.read, about: names, by: context.budget) {
                 try await $0.marks(of: tags, in: self.namespace)
             }
         }
         let isComplete = context.pending.count == 0 && !context.backlogs.hasUndelivered
         return verdicts.indices.map { index in
+            if let outage = reading.outages[index] { return .unavailable(outage) }
             let name = names[index]
             let entry = reading.entries[index]
             let keyState = KeyState(
@@ -256,7 +268,7 @@ final class TierClient: Sendable {
                     TierValue(
                         content: decoded.content,
                         encoded: decoded.bytes,
-                        metadata: EntryMetadata(envelope),
+                        metadata: self.metadata(of: envelope, isNegative: decoded.content.isNegative),
                         age: entry.age.nanoseconds,
                         keyState: keyState,
                         generation: envelope.generation,
@@ -270,12 +282,31 @@ final class TierClient: Sendable {
         }
     }
 
-    /// Returns an entry with its tags in clear; `nil` if the invalidation of a hidden one has not reached the tier.
+    /// Returns the metadata of an entry as this cache uses it; a program in another language chooses its own lifetimes.
+    func metadata(of envelope: Envelope, isNegative: Bool) -> EntryMetadata {
+        guard !self.hasForeignKeys else { return EntryMetadata(envelope) }
+        return EntryMetadata(envelope, isNegative: isNegative, in: self.options)
+    }
+
+    /// The tags of the cache, which an entry of a command or of an earlier release follows without having them.
+    ///
+    /// A tier that is shared with another program finds entries only by their own tags.
+    private var tagsOfCache: [String] {
+        self.hasForeignKeys || self.options.tags.isEmpty ? [] : Array(self.options.tags)
+    }
+
+    /// What the entries of the tier are judged by.
+    var known: KnownCache {
+        KnownCache(self.namespace, limit: self.maximumValue, tags: self.storedNames(of: self.tagsOfCache))
+    }
+
+    /// Returns an entry with all its tags in clear; `nil` if the invalidation of a hidden one has not reached the tier.
     private func revealing(_ stored: Envelope, for name: String, unless pending: OutstandingInvalidations)
         throws(EntryRejection) -> Envelope?
     {
-        guard let names = self.names else { return stored }
-        let envelope = try names.revealing(stored)
+        var envelope = try self.names?.revealing(stored) ?? stored
+        envelope.tags += self.tagsOfCache.filter { !envelope.tags.contains($0) }
+        guard self.names != nil else { return envelope }
         return pending.unreached.contains { $0.scope(covering: name, tags: envelope.tags) != nil } ? nil : envelope
     }
 
@@ -296,6 +327,12 @@ final class TierClient: Sendable {
         if case .unreadable(let fault) = verdict { throw EntryRejection(fault) }
         if let codec = verdict.envelope?.codec, codec != self.codec.id { throw EntryRejection(codec: "id \(codec)") }
         guard let envelope = verdict.valid else { return nil }
+        let schema = envelope.form?.schema ?? 0
+        if let shape = envelope.provenance?.shape, !envelope.isNotFound, self.packing.reads(schema: schema),
+            !self.packing.reads(shape: shape, ofSchema: schema, as: self.codec.shape)
+        {
+            throw .otherShape
+        }
         do throws(ValueRejection) { return try self.decode(envelope, for: name) } catch {
             throw EntryRejection(error, of: envelope)
         }
@@ -341,7 +378,7 @@ final class TierClient: Sendable {
         let span = self.begin(.codec, of: [name])
         defer { span?.end() }
         let encoded = try encode()
-        var envelope = metadata.envelope(codec: self.codec.id, generation: generation)
+        var envelope = metadata.envelope(codec: self.codec.id, shape: self.codec.shape, generation: generation)
         envelope.writer = self.writer
         envelope.payload = encoded ?? []
         envelope.isNotFound = encoded == nil
@@ -377,23 +414,6 @@ final class TierClient: Sendable {
         return TierWrite(tombstone: envelope, for: name, in: self.namespace, if: .version(keyState.version))
     }
 
-    /// Whether one of the tags of an entry was invalidated after it was read.
-    ///
-    /// Needs one round trip, or none if the entry has no other tags than the given ones.
-    func isInvalid(_ found: TierValue, besides tags: Set<String>) async throws -> Bool {
-        let own = found.metadata.tags.filter { !tags.contains($0) }
-        guard !own.isEmpty else { return false }
-        var view = InvalidationView(marks: TierMarks())
-        // Any later invalidation counts for an entry whose tags are not known.
-        if own.contains(CacheLimits.anyTag) {
-            view = InvalidationView(marks: TierMarks(current: try await self.read([]).marks.current))
-        }
-        try await view.read(own) { tags in
-            try await self.ask(.read) { try await $0.marks(of: self.storedNames(of: tags), in: self.namespace) }
-        }
-        return view.invalidation(of: "", tags: own, since: found.generation) != nil
-    }
-
     /// The label of the locks under which keys are loaded.
     static let lockLabel = "cache fill"
     /// The label of the locks under which keys are written to the source.
@@ -409,8 +429,8 @@ final class TierClient: Sendable {
 
 extension TierClient: TierRoute {
     func send<Answer: Sendable>(_ kind: TierCall, call: @escaping TierCall.Body<Answer>) async throws -> Answer {
-        try await self.ask(kind, call: call)
+        try await self.request(kind, call: call)
     }
 
-    func enqueue(_ change: BusMessage.Change) { self.bus?.publish(change, in: self.namespace) }
+    func enqueue(_ change: BusMessage.Change, in namespace: String) { self.bus?.publish(change, in: namespace) }
 }

@@ -16,13 +16,13 @@ struct TierUpdate: Sendable {
     var origin = ValueOrigin.set
 }
 
-extension ErasedCache {
+extension CacheCore {
     /// Returns how long memory keeps an entry of the tier.
     func lifetimeInMemory(of lifetime: Lifetime, options: CacheOptions, at now: Int64) -> Lifetime {
         var limit = options.memoryTimeToLive
         // Another program sends no message when it replaces its value, which can have a longer TTL.
         if limit == nil, let ttl = options.timeToLive, lifetime.freshUntil > now.after(ttl),
-            self.tierClient?.tier.traits.servers.contains(where: \.hasForeignKeys) == true
+            self.tierClient?.hasForeignKeys == true
         {
             limit = ttl
         }
@@ -55,17 +55,16 @@ extension ErasedCache {
         options: CacheOptions,
         level: CacheOptions.Consistency,
         tags: (BoxedKey) -> Set<String>
-    ) async throws -> [TierClient.Lookup] {
+    ) async throws -> [TierClient.Finding] {
         let names = keys.map { $0.name }
         let watches = names.map(tierClient.watches.begin)
         defer { for (name, watch) in zip(names, watches) { tierClient.watches.end(watch, of: name) } }
         let generation = self.generations.current
         let outer = RunningLoader.reading(self.dependents)
         let purpose: TierReadPurpose = level == .confirmed ? .confirmation : .lookup
-        let required = self.requiredTags(of: options)
         let mayUseReplica = level == .memory && !RunningLoader.isOfSharedCache
         let lookups = zip(keys, await tierClient.lookUp(names, for: purpose, mayUseReplica: mayUseReplica)).map {
-            tierClient.lookup($1, requiring: required.union(tags($0)))
+            tierClient.lookup($1, requiring: options.tags.union(tags($0)))
         }
         for (index, lookup) in lookups.enumerated() {
             self.count(lookup)
@@ -83,7 +82,7 @@ extension ErasedCache {
     }
 
     /// Counts one of the keys of a read of the tier.
-    func count(_ lookup: TierClient.Lookup) {
+    func count(_ lookup: TierClient.Finding) {
         self.counts.withLock { counts in
             switch lookup {
             case .found(let value):
@@ -113,9 +112,12 @@ extension ErasedCache {
     ///   - watch: The changes of the key since before the entry was read or written.
     func apply(_ update: TierUpdate, to key: BoxedKey, watch: KeyWatch) {
         let tags = self.generations.tags(update.tags)
-        let weight = self.weight(of: key, content: update.content)
+        var new = NewEntry(update.content, for: key, in: self, generation: update.generation, tags: tags)
+        new.version = update.version
+        new.entityTag = update.entityTag
+        new.origin = update.origin
         let now = self.now
-        self.access(key) { entry, _ in
+        self.access(key) { entry, table in
             if let present = entry.present {
                 let version = present.record.version
                 if version == update.version, watch.admits(version) {
@@ -123,26 +125,14 @@ extension ErasedCache {
                 }
                 if version >= update.version { return }
             }
-            guard watch.admits(update.version), update.lifetime.keptUntil > now,
-                self.generations.admits(update.generation, keyText: key.name, tags: tags)
-            else { return }
-            let attributes = EntryTable.Attributes(
-                weight: weight,
-                version: update.version,
-                generation: update.generation,
-                storedAt: now,
-                lifetime: update.lifetime,
-                tags: tags,
-                entityTag: update.entityTag,
-                origin: update.origin
-            )
-            entry.edit = .store(update.content, attributes)
+            guard watch.admits(update.version), update.lifetime.keptUntil > now else { return }
+            self.commit(new, lifetime: update.lifetime, at: now, to: &entry, in: &table)
         }
     }
 }
 
-// Messages and invalidations.
-extension Cache {
+// Messages of other processes.
+extension CacheCore {
     /// Makes reads check all entries against the tier, because messages may have been lost.
     func requireRevalidation() {
         if self.peers != nil { return self.dropUnconfirmable() }
@@ -195,25 +185,10 @@ extension Cache {
         case .unknown: break
         }
     }
-
-    func invalidate(_ scope: InvalidationScope, generation: UInt64, from origin: DependentCaches.Origin) {
-        switch scope {
-        case .tag(let tag):
-            self.invalidate(tag: tag, from: origin)
-            self.generations.noteApplied(generation, of: tag)
-            self.tierClient?.retention?.noteInvalidation()
-        case .prefix(let prefix): self.invalidateMemory(prefix: prefix)
-        case .all:
-            self.invalidateMemory()
-            guard origin == .message else { return }
-            // The sender may have replaced too many tags by this message.
-            self.invalidate(.tag(self.service.sourceTag), generation: generation, from: origin)
-        }
-    }
 }
 
 // Changes of keys by this process and by others.
-extension ErasedCache {
+extension CacheCore {
     /// Removes or expires what is older than a change that this process has begun at a time.
     func follow(_ change: BusMessage.Change, of key: BoxedKey?, since start: Int64) {
         if case .invalidated(let scope, let generation) = change {
@@ -275,15 +250,13 @@ extension ErasedCache {
         }
     }
 
-    /// Whether the tier has to confirm an entry: after lost messages, and without a bus after each TTL.
+    /// Whether the tier has to confirm an entry, because messages were lost or there is no bus.
+    ///
+    /// The tier cannot confirm a value that it does not have. Without a bus, that would be loaded again after each sweep.
     func mayHaveMissedChange(_ entry: FoundEntry, below generation: UInt64, at now: Int64) -> Bool {
-        if entry.generation < generation { return true }
-        let expiry = entry.record.lifetime.freshUntil
-        guard now >= expiry, let tierClient = self.tierClient, tierClient.bus == nil,
-            tierClient.tier.traits.servers.first?.isInProcess != true
-        else { return false }
-        let confirmedAt = entry.record.storedAt
-        return confirmedAt < expiry || now >= confirmedAt.after(self.options.timeToLive ?? CacheLimits.longestWait)
+        guard entry.generation < generation else { return false }
+        guard entry.record.origin == .unshared, self.service.bus == nil else { return true }
+        return self.service.configuration.revalidationInterval.map { now >= entry.record.storedAt.after($0) } ?? false
     }
 
     /// Removes an entry that may have missed a change, unless the tier has the same one or cannot be read.
@@ -294,7 +267,7 @@ extension ErasedCache {
     ///   - key: The key.
     ///   - lookup: What the tier has.
     ///   - generation: The invalidation generation before the tier was read.
-    func dropUnconfirmed(_ key: BoxedKey, by lookup: TierClient.Lookup, since generation: UInt64) {
+    func dropUnconfirmed(_ key: BoxedKey, by lookup: TierClient.Finding, since generation: UInt64) {
         guard lookup.keyState != nil else { return }
         let (now, threshold) = (self.now, min(generation, self.generations.revalidateBelow))
         self.access(key) { entry, _ in

@@ -7,7 +7,7 @@ struct TierValue: Sendable {
     let content: BoxedContent
     /// What the codec has read, which can have properties that this program does not know; `nil` without a value.
     let encoded: ArraySlice<UInt8>?
-    let metadata: EntryMetadata
+    private(set) var metadata: EntryMetadata
     /// The age in nanoseconds.
     var age: Int64
     let keyState: KeyState
@@ -18,6 +18,22 @@ struct TierValue: Sendable {
 
     /// How the entry may be used.
     var freshness: EntryFreshness { EntryFreshness(self.metadata, age: self.age) }
+
+    /// The lifetime that a call or a loader has chosen for a value; `nil` for any other, and if a hold-off has shortened it.
+    var chosenDurations: LifetimeDurations? {
+        guard !self.content.isNegative, self.metadata.holdOff == 0, self.metadata.lifetime == .chosen else {
+            return nil
+        }
+        return self.metadata.durations
+    }
+
+    /// Returns the entry as it is directly after it was written again.
+    func rewritten(with metadata: EntryMetadata) -> TierValue {
+        var value = self
+        value.metadata = metadata
+        value.age = 0
+        return value
+    }
 }
 
 /// The state of a key when it was read: the condition of a later write, and the generation of its value.
@@ -36,19 +52,21 @@ struct KeyState: Sendable, Hashable {
 /// The metadata of a shared entry.
 ///
 /// Times are nanoseconds since it was written.
-struct EntryMetadata: Sendable, Hashable {
-    var freshFor: Int64
-    var revalidateFor: Int64
-    var keptFor: Int64
+package struct EntryMetadata: Sendable, Hashable {
+    package var freshFor: Int64
+    package var revalidateFor: Int64
+    package var keptFor: Int64
     var loadTime: Int64
     var entityTag: String?
     /// Sorted.
     var tags: [String]
     /// See ``HoldOff``; 0 without one.
     var holdOff: Int64 = 0
+    /// Who has set the times.
+    package var lifetime = Envelope.Provenance.Lifetime.ofCache
 
     /// Creates the metadata of an entry that is stored now.
-    init(
+    package init(
         _ lifetime: Lifetime,
         now: Int64,
         loadTime: Int64 = 0,
@@ -68,7 +86,7 @@ struct EntryMetadata: Sendable, Hashable {
     }
 
     /// Reads the metadata of an encoded entry.
-    init(_ envelope: Envelope) {
+    package init(_ envelope: Envelope) {
         self.freshFor = envelope.freshFor
         self.revalidateFor = envelope.revalidateFor
         self.keptFor = envelope.keptFor
@@ -76,6 +94,7 @@ struct EntryMetadata: Sendable, Hashable {
         self.entityTag = envelope.entityTag
         self.tags = envelope.tags
         self.holdOff = envelope.holdOff
+        self.lifetime = envelope.provenance?.lifetime ?? .chosen
     }
 
     /// The lifetime that the entry was given; `nil` if it was expired explicitly.
@@ -84,7 +103,8 @@ struct EntryMetadata: Sendable, Hashable {
         return LifetimeDurations(
             fresh: self.freshFor,
             revalidates: self.revalidateFor - self.freshFor,
-            keeps: self.keptFor - self.freshFor
+            keeps: self.keptFor - self.freshFor,
+            isChosen: self.lifetime == .chosen
         )
     }
 
@@ -105,7 +125,7 @@ struct EntryMetadata: Sendable, Hashable {
     ///
     /// - Parameter age: The age of the entry in nanoseconds.
     /// - Returns: The metadata; `nil` when no stale value is allowed.
-    func expired(at age: Int64) -> EntryMetadata? {
+    package func expired(at age: Int64) -> EntryMetadata? {
         let end = min(age, self.freshFor)
         var metadata = self
         metadata.freshFor = 0
@@ -118,7 +138,7 @@ struct EntryMetadata: Sendable, Hashable {
     }
 
     /// Creates an encoded entry without a payload.
-    func envelope(codec: UInt8, generation: UInt64) -> Envelope {
+    package func envelope(codec: UInt8, shape: UInt64, generation: UInt64) -> Envelope {
         var envelope = Envelope(codec: codec)
         envelope.generation = generation
         envelope.freshFor = self.freshFor
@@ -128,6 +148,7 @@ struct EntryMetadata: Sendable, Hashable {
         envelope.entityTag = self.entityTag
         envelope.tags = self.tags
         envelope.holdOff = self.holdOff
+        envelope.provenance = Envelope.Provenance(shape: shape, lifetime: self.lifetime)
         return envelope
     }
 }
@@ -169,7 +190,13 @@ extension Lifetime {
 
 extension TierWrite {
     /// The write of an entry of a cache, which the tier keeps for as long as it may be served.
-    init(_ envelope: Envelope, for key: String, in namespace: String, of tier: any CacheTier, if condition: Condition) {
+    package init(
+        _ envelope: Envelope,
+        for key: String,
+        in namespace: String,
+        of tier: any CacheTier,
+        if condition: Condition
+    ) {
         let ttl = min(Duration.nanoseconds(max(envelope.keptFor, envelope.holdOff)), CacheLimits.longestLife)
         self.init(
             key: key,
@@ -178,5 +205,28 @@ extension TierWrite {
             condition: condition
         )
         self.purpose = .change
+    }
+}
+
+/// How services use a valid entry of a tier.
+package enum EntryFreshness: String, Sendable, Hashable {
+    /// They serve it.
+    case fresh
+    /// They serve it, and load the key in the background.
+    case revalidating
+    /// They serve it when a load fails.
+    case stale
+    /// They do not use it any more.
+    case over
+
+    /// The freshness of an entry whose age is given in nanoseconds.
+    package init(_ metadata: EntryMetadata, age: Int64) {
+        self =
+            switch age {
+            case ..<metadata.freshFor: .fresh
+            case ..<metadata.revalidateFor: .revalidating
+            case ..<metadata.keptFor: .stale
+            default: .over
+            }
     }
 }

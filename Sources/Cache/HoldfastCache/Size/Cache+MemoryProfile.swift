@@ -9,6 +9,12 @@ extension Cache {
     /// - Parameter largest: The number of entries to name, up to 100.
     /// - Returns: The profile.
     public func memoryProfile(largest: Int = 10) -> MemoryProfile {
+        self.typed.profile(ofCacheNamed: self.name, largest: largest)
+    }
+}
+
+extension TypedMemory {
+    func profile(ofCacheNamed name: String, largest: Int) -> MemoryProfile {
         let largest = min(max(0, largest), MemoryProfile.maximumLargest)
         let sample = MemorySample(of: self, size: MemoryProfile.sampleSize, heaviest: largest)
         let all = sample.heaviest + sample.others
@@ -26,22 +32,21 @@ extension Cache {
             sizes.add(group.name, entries: entries, bytes: scaled(group.bytes, by: scale))
         }
         let groups = sizes.groups
-        return MemoryProfile(
-            cache: self.name,
-            entries: sample.count,
-            bytes: self.sizer.capacity.isBytes ? sample.weight : groups.reduce(0) { $0 + $1.bytes },
-            capacity: self.sizer.capacity,
-            examined: min(all.count, sample.count),
-            incomplete: min(all.count { $0.isIncomplete }, sample.count),
-            groups: groups,
-            largest: all.sorted { $0.bytes > $1.bytes }.prefix(largest).map {
-                MemoryProfile.Entry(key: ($0.key as? any CacheKey)?.name ?? String(describing: $0.key), bytes: $0.bytes)
-            }
-        )
+        var profile = MemoryProfile(cache: name, capacity: self.sizer.capacity)
+        profile.entries = sample.count
+        profile.bytes = self.sizer.capacity.isBytes ? sample.weight : groups.reduce(0) { $0 + $1.bytes }
+        profile.examined = min(all.count, sample.count)
+        profile.incomplete = min(all.count { $0.isIncomplete }, sample.count)
+        profile.groups = groups
+        profile.largest = all.sorted { $0.bytes > $1.bytes }.prefix(largest).map {
+            MemoryProfile.Entry(key: ($0.key as? any CacheKey)?.name ?? String(describing: $0.key), bytes: $0.bytes)
+        }
+        return profile
     }
 
-    /// The group of a key in profiles.
-    func group(of key: Key) -> String {
+    func profileGroup(of key: BoxedKey) -> String { self.group(of: key.unboxed()) }
+
+    private func group(of key: Key) -> String {
         if let group = self.sizer.group { return group(key).cut(to: KeyGroup.longestName) }
         return (key as? any CacheKey).map { KeyGroup.name(of: $0.name) } ?? CacheLimits.otherGroup
     }
@@ -61,14 +66,7 @@ extension CacheService {
     /// - Parameter largest: The number of entries to name for each cache, up to 100.
     /// - Returns: The profiles, sorted by the names of the caches.
     public func memoryProfiles(largest: Int = 10) -> [MemoryProfile] {
-        self.caches.compactMap { ($0 as? any MemoryProfiling)?.memoryProfile(largest: largest) }
+        self.caches.map { $0.memory.profile(ofCacheNamed: $0.name, largest: largest) }
             .sorted { $0.cache < $1.cache }
     }
 }
-
-/// A cache with a profile, whatever the types of its keys and values.
-private protocol MemoryProfiling {
-    func memoryProfile(largest: Int) -> MemoryProfile
-}
-
-extension Cache: MemoryProfiling {}

@@ -39,6 +39,16 @@ final class EntrySizer<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         return self.overhead + HeapWalk.whole(bytes)
     }
 
+    /// Whether a key or a value can refer to the heap.
+    var canBeLarge: Bool { !self.keyLayout.parts.isEmpty || !self.valueLayout.parts.isEmpty }
+
+    /// The number of entries for which one counts in a cache with the default capacity, so that this has a ceiling in bytes.
+    func defaultWeight(_ key: Key, value: Value) -> Int {
+        var walk = HeapWalk()
+        let bytes = walk.bytes(of: key, layout: self.keyLayout) + walk.bytes(of: value, layout: self.valueLayout)
+        return 1 + HeapWalk.whole(bytes) / (CacheLimits.defaultMaximumMemory / self.capacity.limit)
+    }
+
     /// The weight of an entry in a cache whose capacity is in bytes.
     func weight(_ key: Key, value: Value?) -> Int {
         var walk = HeapWalk()

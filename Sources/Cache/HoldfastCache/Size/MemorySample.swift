@@ -38,10 +38,10 @@ struct MemorySample<Key: Hashable & Sendable, Value: Sendable> {
     /// Takes a sample.
     ///
     /// - Parameters:
-    ///   - cache: The cache.
+    ///   - cache: The memory of the cache.
     ///   - size: The largest number of entries in ``others``.
     ///   - heaviest: The largest number of entries in ``heaviest``.
-    init(of cache: Cache<Key, Value>, size: Int, heaviest: Int = 0) {
+    init(of cache: TypedMemory<Key, Value>, size: Int, heaviest: Int = 0) {
         cache.changeAll { shard, _ in
             self.count += shard.count
             self.weight += shard.weight
@@ -88,7 +88,7 @@ struct MemorySample<Key: Hashable & Sendable, Value: Sendable> {
     }
 
     /// Copies the entries with the highest weights, for which it reads the weight of each slot.
-    private static func heaviest(_ number: Int, of cache: Cache<Key, Value>) -> [Copy] {
+    private static func heaviest(_ number: Int, of cache: TypedMemory<Key, Value>) -> [Copy] {
         guard number > 0 else { return [] }
         var found: [Copy] = []
         for shard in cache.shards {
@@ -113,13 +113,12 @@ struct MemorySample<Key: Hashable & Sendable, Value: Sendable> {
     }
 }
 
-extension Cache {
+extension TypedMemory {
     /// Estimates the bytes of a number of entries from a recent sample.
     ///
     /// A sample of a cache that was emptied visits all its slots, so their number decides what change is worth a new one.
-    func bytes(ofEntries count: Int, inSlots slots: Int) -> Int {
+    func bytes(ofEntries count: Int, inSlots slots: Int, at now: Int64) -> Int {
         guard count > 0 else { return 0 }
-        let now = self.now
         var mean = self.sizer.mean.withLock { $0 }
         if mean.entries == 0 || abs(count - mean.entries) * 8 > slots || now >= mean.time.after(.seconds(10)) {
             let sizes = MemorySample(of: self, size: 1000).others.map(\.bytes)

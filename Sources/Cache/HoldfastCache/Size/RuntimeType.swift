@@ -30,6 +30,14 @@ struct RuntimeType {
         var isCopyable: Bool { self.type.isCopyable && self.type.type != Void.self }
     }
 
+    /// A case of an enumeration.
+    struct Case {
+        let name: String
+        let hasPayload: Bool
+        /// `nil` without one, or if its type is unknown.
+        let payload: RuntimeType?
+    }
+
     /// The start of a value witness table.
     private struct Witnesses {
         let functions: (UInt, UInt, UInt, UInt, UInt, UInt, UInt, UInt)
@@ -91,24 +99,50 @@ struct RuntimeType {
 
     /// Whether the payload of a case of an enumeration has an unknown type or an uncertain layout.
     var hasUncertainPayload: Bool {
+        self.cases?.contains { $0.hasPayload && $0.payload?.hasUncertainLayout ?? true } ?? true
+    }
+
+    /// The cases of an enumeration, those with payloads first; `nil` if the program was compiled without their names.
+    var cases: [Case]? {
         // The metadata has the kind, the descriptor and the generic arguments.
         let metadata = unsafeBitCast(self.type, to: UnsafePointer<UnsafeRawPointer>.self)
-        guard let cases = (metadata[1] + 16).relativeTarget else { return true }
+        guard let cases = (metadata[1] + 16).relativeTarget else { return nil }
         // After a head of 16 bytes, each case has flags, the mangled type of its payload, and a name.
-        return (0..<Int(cases.load(fromByteOffset: 12, as: UInt32.self))).contains { index in
-            guard let name = (cases + 16 + 12 * index + 4).relativeTarget?.assumingMemoryBound(to: UInt8.self) else {
-                return false
+        return (0..<Int(cases.load(fromByteOffset: 12, as: UInt32.self))).map { index in
+            let record = cases + 16 + 12 * index
+            let name = (record + 8).relativeTarget.map { String(cString: $0.assumingMemoryBound(to: CChar.self)) } ?? ""
+            guard let mangled = (record + 4).relativeTarget?.assumingMemoryBound(to: UInt8.self) else {
+                return Case(name: name, hasPayload: false, payload: nil)
             }
             // A byte below 0x20 precedes a relative or an absolute pointer, which can contain zeros.
             var length = 0
-            while name[length] != 0 { length += name[length] < 0x18 ? 5 : name[length] < 0x20 ? 9 : 1 }
+            while mangled[length] != 0 { length += mangled[length] < 0x18 ? 5 : mangled[length] < 0x20 ? 9 : 1 }
             let payload = _getTypeByMangledNameInContext(
-                name,
+                mangled,
                 UInt(length),
                 genericContext: metadata[1],
                 genericArguments: metadata + 2
             )
-            return payload.map { RuntimeType($0).hasUncertainLayout } ?? true
+            return Case(name: name, hasPayload: true, payload: payload.map(RuntimeType.init))
+        }
+    }
+
+    /// The values of an enumeration without payloads by the names of their cases; empty for any other type.
+    ///
+    /// Up to 256 cases, such a value is a byte with the number of its case.
+    var valuesOfCases: [(name: String, value: Any)] {
+        guard self.kind == .enumeration, self.isCopyable, let cases = self.cases, !cases.contains(where: \.hasPayload),
+            self.size == (cases.count <= 1 ? 0 : 1), cases.count <= 256
+        else { return [] }
+        #if canImport(ObjectiveC)
+        // The values of an `@objc` enumeration are its raw values.
+        if self.type is any RawRepresentable<Int8>.Type || self.type is any RawRepresentable<UInt8>.Type { return [] }
+        #endif
+        return cases.enumerated().map { number, one in
+            func value<Enumeration>(of type: Enumeration.Type) -> Any {
+                withUnsafeBytes(of: UInt8(number)) { $0.load(as: type) }
+            }
+            return (one.name, _openExistential(self.type, do: value))
         }
     }
 }

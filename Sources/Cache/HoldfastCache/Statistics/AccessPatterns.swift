@@ -52,12 +52,12 @@ extension Cache {
     public func observeAccess(for duration: Duration) async throws -> AccessPatterns<Key> {
         let present = self.statistics()
         let weight = present.count > 0 ? max(1, present.weight / present.count) : 1
-        let sample = AccessSample<Key>(capacity: max(1, self.capacity / weight), eviction: self.eviction)
-        guard self.access.begin(sample) else {
+        let sample = AccessSample<Key>(capacity: max(1, present.capacity / weight), eviction: self.typed.eviction)
+        guard self.typed.observation.begin(sample) else {
             throw CacheError(.invalidArgument, "the reads of cache '\(self.name)' are being observed already")
         }
-        defer { self.access.end() }
-        try await self.service.clock.sleep(for: duration)
+        defer { self.typed.observation.end() }
+        try await self.core.clock.sleep(for: duration)
         return sample.patterns
     }
 }

@@ -26,38 +26,28 @@ final class CacheCounts: Sendable {
         var writeFailures: UInt64 = 0
         var loadTimes = LatencyHistogram()
         var loaderTimes = LatencyHistogram()
-        /// Abandoned loads whose loaders still run, with the number of their keys.
-        var lingering: [LoadID: Int] = [:]
-
-        /// Removes the load of a key that has ended from the abandoned ones.
-        mutating func ended(_ load: InFlightLoad, wasAbandoned: Bool) {
-            if wasAbandoned, load.isLingering { self.count(load.id, by: -1) }
-        }
-
-        /// Adds or removes keys of an abandoned load.
-        mutating func count(_ id: LoadID, by change: Int) {
-            let keys = (self.lingering[id] ?? 0) + change
-            self.lingering[id] = keys == 0 ? nil : keys
-        }
     }
 
+    /// The number of abandoned loaders that still run.
+    let abandonedLoaders = Atomic(0)
+    /// Those of them that have had time to notice their cancellation.
+    let loadersPastGrace = Atomic(0)
     private let counts = Mutex(Counts())
 
     /// Reads or changes the counts.
     func withLock<Result: Sendable>(_ body: (inout Counts) -> Result) -> Result { self.counts.withLock { body(&$0) } }
-
-    /// The number of abandoned loaders that still run.
-    var lingeringLoaders: Int { self.withLock { $0.lingering.count } }
 }
 
 extension Cache {
     /// Returns the statistics since the cache was created.
     ///
     /// - Returns: The statistics. The shards of the memory are read one after the other.
-    public func statistics() -> CacheStatistics {
+    public func statistics() -> CacheStatistics { self.core.statistics() }
+}
+
+extension TypedMemory {
+    func addFigures(to statistics: inout CacheStatistics, at now: Int64) {
         var memory = MemoryCounts()
-        var statistics = CacheStatistics()
-        statistics.capacity = self.capacity
         var slots = 0
         self.changeAll { shard, _ in
             memory.add(shard.counts)
@@ -65,10 +55,11 @@ extension Cache {
             statistics.count += shard.count
             statistics.weight += shard.weight
         }
-        statistics.unit = self.sizer.capacity.unit
+        let capacity = self.sizer.capacity
+        statistics.capacity = capacity.limit
+        statistics.unit = capacity.unit
         statistics.bytes =
-            self.sizer.capacity.isBytes ? statistics.weight : self.bytes(ofEntries: statistics.count, inSlots: slots)
-        let counts = self.counts.withLock { $0 }
+            capacity.isBytes ? statistics.weight : self.bytes(ofEntries: statistics.count, inSlots: slots, at: now)
         statistics.hits = memory.hits
         statistics.negativeHits = memory.negativeHits
         statistics.misses = memory.misses
@@ -77,6 +68,15 @@ extension Cache {
         statistics.tooHeavy = memory.tooHeavy
         statistics.expirations = memory.expirations
         statistics.invalidations = memory.invalidations
+    }
+}
+
+extension CacheCore {
+    /// The statistics since the cache was created.
+    func statistics() -> CacheStatistics {
+        var statistics = CacheStatistics()
+        self.memory.addFigures(to: &statistics, at: self.now)
+        let counts = self.counts.withLock { $0 }
         statistics.staleServes = counts.staleServes
         statistics.loads = counts.loads
         statistics.loadFailures = counts.loadFailures
@@ -104,30 +104,27 @@ extension Cache {
             statistics.rejections = times.rejections
         }
         statistics.groups = self.groups?.all ?? [:]
-        self.countWrites(&statistics)
+        statistics.writes = counts.writes
+        statistics.writeFailures = counts.writeFailures
+        self.source?.addFigures(to: &statistics)
         return statistics
     }
 
-    /// Adds the counts of writes to the source.
-    func countWrites(_ statistics: inout CacheStatistics) {
-        let through = self.counts.withLock { ($0.writes, $0.writeFailures) }
-        (statistics.writes, statistics.writeFailures) = through
-        guard let behind = self.source?.behind else { return }
-        let (counts, pending, dead) = behind.state.withLock {
-            ($0.queue.counts, $0.queue.count + $0.reserved, $0.queue.letters.count)
-        }
-        statistics.writes &+= counts.written
-        statistics.writeFailures &+= counts.failures
-        statistics.writeRetries = counts.retries
-        statistics.coalescedWrites = counts.coalesced
-        statistics.parkedWrites = behind.journal == nil ? 0 : counts.parked
-        statistics.pendingWrites = pending
-        statistics.deadLetters = dead
-    }
-}
+    // MARK: - Counting events
 
-// Counting events.
-extension ErasedCache {
+    /// Records that keys could not be removed from the cache of all processes.
+    func invalidationFailed(_ error: any Error, count: Int = 1) {
+        self.recovery?.requireFlush()
+        self.counts.withLock { $0.invalidationFailures &+= UInt64(count) }
+        self.service.observe(.invalidationFailed(cache: self.name, error: error))
+    }
+
+    /// Counts a load or a write that goes on without its lock.
+    func countMissingLock(_ error: any Error) {
+        self.counts.withLock { $0.unlockedFills &+= 1 }
+        self.service.observe(.unlockedFill(cache: self.name, error: error))
+    }
+
     /// Counts a failed write to the tier.
     func noteTierFailure(_ error: any Error) {
         self.counts.withLock { $0.tierFailures &+= 1 }
@@ -135,11 +132,11 @@ extension ErasedCache {
     }
 
     /// Records the duration of a loader.
-    func countLoader(since start: Int64, result: Result<[BoxedContent], any Error>) {
+    func countLoader(since start: Int64, hasFailed: Bool) {
         let duration = Duration.nanoseconds(self.now - start)
         self.counts.withLock { counts in
             counts.loaderTimes.record(duration)
-            guard case .success = result else { return }
+            guard !hasFailed else { return }
             counts.spared.loaderCalls += 1
             counts.spared.loaderTime += duration
         }

@@ -79,13 +79,13 @@ extension CacheService {
     }
 }
 
-extension Cache {
+extension CacheCore {
     /// The parts of this cache that do not work now.
     var failures: [CachePart: any Error] {
         var failures: [CachePart: any Error] = [:]
         failures[.invalidation] = self.recovery?.error
-        failures[.journal] = self.source?.behind?.journalError
-        failures[.writer] = self.source?.behind?.writerError
+        failures[.journal] = self.source?.journalError
+        failures[.writer] = self.source?.writerError
         return failures
     }
 }

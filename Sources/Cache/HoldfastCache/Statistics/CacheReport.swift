@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import Holdfast
+package import Holdfast
 import Synchronization
 
 /// The state of a cache service.
@@ -30,9 +30,9 @@ extension CacheService {
     public func report() -> CacheReport {
         CacheReport(
             caches: self.statistics(),
-            loads: self.state.withLock { $0.loads },
+            loads: self.loadLimits.taskCount,
             isListening: self.bus?.isListening,
-            tier: self.tier?.circuit,
+            tier: self.tier?.worstCircuit,
             locks: self.locks?.circuit,
             failing: Set(self.failures.keys),
             feedDelay: self.state.withLock { $0.feeds }.values.map(\.delay).max()
@@ -72,7 +72,7 @@ public struct CacheObserverGroup: CacheObserver {
 
 extension CacheObserver {
     /// The log to which the observer writes.
-    var logSink: (any LogSink)? {
+    package var logSink: (any LogSink)? {
         if let logging = self as? CacheLoggingObserver { return logging.log.sink }
         return (self as? CacheObserverGroup)?.observers.lazy.compactMap { $0.logSink }.first
     }

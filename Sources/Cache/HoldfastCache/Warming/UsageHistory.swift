@@ -16,8 +16,8 @@ extension AsyncCache where Key: CacheKey {
         try await self.usageHistory().recordUsage()
     }
 
-    fileprivate func usageHistory() throws(CacheError) -> SharedEntries<Key, Value> {
-        try SharedEntries(of: self.memory, for: "that could keep the usage of its keys")
+    fileprivate func usageHistory() throws(CacheError) -> KeyRecords<Key, Value> {
+        try KeyRecords(of: self.memory, for: "that could keep the usage of its keys")
     }
 }
 
@@ -46,7 +46,7 @@ extension LoadingCache where Key: CacheKey {
 }
 
 // The usage of keys by all processes, which the tier keeps for some days, and the keys that are warmed from it.
-extension SharedEntries where Key: CacheKey {
+extension KeyRecords {
     /// How often a process adds its counts to the tier; a divisor of the period.
     private static var savingInterval: Duration { .seconds(5 * 60) }
     /// How long before a period its keys are loaded.
@@ -55,18 +55,18 @@ extension SharedEntries where Key: CacheKey {
     private static var recordsPerCall: Int { 16 }
 
     fileprivate func recordUsage() async throws {
-        guard self.memory.access.beginUsage(capacity: 2 * KeyUsage.maximumKeys) else {
+        guard self.memory.typed.observation.beginUsage(capacity: 2 * KeyUsage.maximumKeys) else {
             throw CacheError(.invalidArgument, "the usage of cache '\(self.memory.name)' is being recorded already")
         }
-        defer { self.memory.access.endUsage() }
+        defer { self.memory.typed.observation.endUsage() }
         while let end = await self.sleep(untilMultipleOf: Self.savingInterval) {
             var usage = KeyUsage()
-            for (key, count) in self.memory.access.takeUsage() { usage.add(count, to: key.name) }
+            for (key, count) in self.memory.typed.observation.takeUsage() { usage.add(count, to: key.name) }
             guard !usage.reads.isEmpty else { continue }
             do {
                 try await self.save(usage, in: KeyUsage.period(at: end - Self.savingInterval))
             } catch {
-                if !Task.isCancelled { self.memory.noteTierFailure(error) }
+                if !Task.isCancelled { self.memory.core.noteTierFailure(error) }
             }
         }
     }
@@ -75,7 +75,7 @@ extension SharedEntries where Key: CacheKey {
         limit: Int,
         keysPerSecond: Int?,
         onProgress: (WarmingProgress) -> Void,
-        loader: KeyLoader<Key, Value>
+        loader: BoxedLoader
     ) async throws {
         guard limit > 0, keysPerSecond ?? 1 > 0 else {
             throw CacheError(.invalidArgument, "limit and keysPerSecond must be 1 or more")
@@ -90,14 +90,14 @@ extension SharedEntries where Key: CacheKey {
                 _ = try? await WarmOperation(for: self.memory, keysPerSecond: keysPerSecond, loader: loader)
                     .run(.keys(keys), onProgress: onProgress)
             } catch {
-                if !Task.isCancelled { self.memory.noteTierFailure(error) }
+                if !Task.isCancelled { self.memory.core.noteTierFailure(error) }
             }
         }
     }
 
     /// Returns the most used keys of the last 24 hours.
     func mostUsedKeys(limit: Int) async throws -> [Key] {
-        let now = KeyUsage.period(at: self.memory.service.clock.unixTime)
+        let now = KeyUsage.period(at: self.memory.core.service.clock.unixTime)
         var sum = KeyUsage()
         for periods in Array((now - KeyUsage.periodsPerDay)...now).chunked(by: Self.recordsPerCall) {
             for record in try await self.records(of: periods) { sum.add(KeyUsage(self.record(in: record))) }
@@ -109,7 +109,7 @@ extension SharedEntries where Key: CacheKey {
     ///
     /// - Returns: The multiple; `nil` if the task was cancelled.
     private func sleep(untilMultipleOf interval: Duration, less lead: Duration = .zero) async -> Duration? {
-        let clock = self.memory.service.clock
+        let clock = self.memory.core.service.clock
         let now = clock.unixTime + lead
         let next = interval * (now.nanoseconds / interval.nanoseconds + 1)
         try? await clock.sleep(for: next - now)
@@ -122,14 +122,14 @@ extension SharedEntries where Key: CacheKey {
 
     private func records(of periods: [Int64]) async throws -> [TierEntry] {
         let (names, namespace) = (periods.map(Self.recordName), self.savedKeysName)
-        return try await self.tierClient.tier.ask(.read) { try await $0.read(names, in: namespace, for: .lookup) }
+        return try await self.tierClient.tier.request(.read) { try await $0.read(names, in: namespace, for: .lookup) }
             .entries
     }
 
     /// Adds counts to those of the other processes, which save theirs at the same moment.
     private func save(_ usage: KeyUsage, in period: Int64) async throws {
         let (namespace, pauses) = (self.savedKeysName, RetrySchedule(base: .milliseconds(100), cap: .seconds(10)))
-        _ = try await pauses.untilWritten(on: self.memory.service.clock.sleeper) { () -> UInt64? in
+        _ = try await pauses.untilWritten(on: self.memory.core.service.clock.sleeper) { () -> UInt64? in
             let record = try await self.records(of: [period]).first ?? .absent
             var sum = KeyUsage(self.record(in: record))
             sum.add(usage)
@@ -139,7 +139,7 @@ extension SharedEntries where Key: CacheKey {
                 timeToLive: KeyUsage.period * (KeyUsage.days * KeyUsage.periodsPerDay + 1),
                 condition: .version(record.version)
             )
-            let reply = try await self.tierClient.tier.ask(.write) {
+            let reply = try await self.tierClient.tier.request(.write) {
                 try await $0.write([write.expendable], in: namespace).first
             }
             return if case .written(let version)? = reply { version } else { nil }

@@ -8,13 +8,13 @@ struct WarmOperation<Key: CacheKey, Value: Sendable> {
     private static var batchLength: Int { 100 }
 
     private let cache: Cache<Key, Value>
-    private let loader: KeyLoader<Key, Value>
+    private let loader: BoxedLoader
     private let keysPerSecond: Int?
     private var progress = WarmingProgress()
     /// The keys whose loads have timed out since a load last succeeded.
     private var timeoutsInARow = 0
 
-    init(for cache: Cache<Key, Value>, keysPerSecond: Int?, loader: KeyLoader<Key, Value>)
+    init(for cache: Cache<Key, Value>, keysPerSecond: Int?, loader: BoxedLoader)
         throws(CacheError)
     {
         guard keysPerSecond ?? 1 > 0 else {
@@ -51,8 +51,8 @@ struct WarmOperation<Key: CacheKey, Value: Sendable> {
         return self.progress
     }
 
-    private func tierThatNamesKeys() throws(CacheError) -> SharedEntries<Key, Value> {
-        try SharedEntries(of: self.cache, for: "that could name keys; warm it by .keys, .range or .pattern")
+    private func tierThatNamesKeys() throws(CacheError) -> KeyRecords<Key, Value> {
+        try KeyRecords(of: self.cache, for: "that could name keys; warm it by .keys, .range or .pattern")
     }
 
     private static func check(_ count: Int, against limit: Int) throws(CacheError) {
@@ -98,7 +98,7 @@ struct WarmOperation<Key: CacheKey, Value: Sendable> {
         }
         var cursor: String?
         repeat {
-            let page = try await tierClient.tier.ask(.read) { [cursor] in
+            let page = try await tierClient.tier.request(.read) { [cursor] in
                 try await $0.keys(in: tierClient.namespace, prefix: prefix, after: cursor)
             }
             for batch in page.keys.compactMap(Key.init(cacheKey:)).chunked(by: Self.batchLength) {
@@ -111,15 +111,20 @@ struct WarmOperation<Key: CacheKey, Value: Sendable> {
     private mutating func warm(_ keys: [Key], onProgress: (WarmingProgress) -> Void) async throws {
         if self.progress.keys == 0 { await self.awaitFirstInvalidations() }
         try Task.checkCancellation()
-        let clock = self.cache.service.clock.sleeper
+        let clock = self.cache.core.service.clock.sleeper
         let start = clock.now
         let loads = self.cache.statistics().loads
-        let results = try await self.load(Set(keys))
-        let errors = results.values.compactMap(\.failure)
+        let results = try await self.cache.core.loadAhead(
+            Set(keys).map { self.cache.typed.box($0) },
+            options: self.cache.options,
+            isWarming: true,
+            loader: self.loader
+        )
+        let errors = results.compactMap(\.failure)
         let timeouts = errors.filter { ($0 as? CacheError)?.code == .deadline }
         self.timeoutsInARow = self.cache.statistics().loads > loads ? 0 : self.timeoutsInARow + timeouts.count
         self.progress.keys += keys.count
-        self.progress.values += results.values.count { (try? $0.get()) == true }
+        self.progress.values += results.count { (try? $0.get())?.hasValue == true }
         self.progress.failures += errors.count
         onProgress(self.progress)
         // The few keys that are left at the end, or a single key, may be bad rows.
@@ -133,32 +138,10 @@ struct WarmOperation<Key: CacheKey, Value: Sendable> {
 
     /// Waits for the bus of a broadcast cache and for change feeds, which invalidate what is older than their start.
     private func awaitFirstInvalidations() async {
-        let service = self.cache.service
+        let service = self.cache.core.service
         let timeout = service.configuration.startupTimeout
         if self.cache.isBroadcast { await service.bus?.awaitListening(for: timeout) }
-        await self.cache.feeds.starting.wait(atMost: timeout, on: service.clock.sleeper)
-    }
-
-    /// Loads a batch, and returns for each key whether it has a value.
-    ///
-    /// Keys that take turns share one timeout. While the source answers some, those that were cut off get a further call.
-    private func load(_ keys: Set<Key>) async throws -> [Key: Result<Bool, any Error>] {
-        var results: [Key: Result<Bool, any Error>] = [:]
-        var left = keys
-        while !left.isEmpty {
-            let found = try await self.cache.loadAhead(
-                left,
-                options: self.cache.options,
-                isWarming: true,
-                loader: self.loader
-            )
-            results.merge(found) { $1 }
-            let cutOff = Set(found.filter { ($0.value.failure as? CacheError)?.code == .deadline }.keys)
-            let tookTurns = self.loader.takesOneKey && left.count > LoadQueue.width
-            guard tookTurns, cutOff.count < left.count else { break }
-            left = cutOff
-        }
-        return results
+        await self.cache.core.feeds.starting.wait(atMost: timeout, on: service.clock.sleeper)
     }
 }
 

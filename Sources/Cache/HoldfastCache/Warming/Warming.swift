@@ -11,7 +11,7 @@ extension LoadingCache where Key: CacheKey {
     /// the tags and the lifetime that a read gives them. That a key has no value is not stored.
     ///
     /// A key that cannot be loaded is counted, and the work goes on. If a whole batch fails, or all of several keys, the source
-    /// is probably down, and the call throws.
+    /// is probably down, and the call throws. It does so too when no load has ended during a whole `hardTimeout`.
     ///
     /// Change feeds invalidate entries when they begin, so the call first waits for those that
     /// the cache follows, at most for ``CacheServiceConfiguration/startupTimeout``.

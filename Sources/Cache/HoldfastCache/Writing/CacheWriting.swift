@@ -82,6 +82,7 @@ public struct CacheWriting<Key: Hashable & Sendable, Value: Sendable>: Sendable 
         let journalAccess = JournalAccess<Key, Value>(
             journal: journal,
             codec: codec,
+            shape: ValueShape(of: codec).fingerprint,
             text: { $0.cacheKey },
             // A change of a key that is not equal to itself could never be written.
             key: { Key(cacheKey: $0).flatMap { $0 == $0 ? $0 : nil } }
@@ -104,7 +105,8 @@ public struct CacheWriting<Key: Hashable & Sendable, Value: Sendable>: Sendable 
         self.behind(writer, journal: journal, codec: JSONCacheCodec<Value>(), configure: configure)
     }
 
-    /// Converts the values in the journal that have another ``CacheConfiguration/schemaVersion``.
+    /// Converts the values in the journal that have another ``CacheConfiguration/schemaVersion``, or were written when
+    /// their type had other properties.
     ///
     /// Without a conversion they stay in the journal, and are not written to the source.
     ///

@@ -29,7 +29,7 @@ final class ChangeVersions: Sendable {
 
     /// Whether the program has chosen the first version, from which versions count up.
     private let isCounting: Bool
-    private let locks: GuardedLocks?
+    private let locks: LocksWithBreaker?
     private let clock: CacheClock
     private let state: Mutex<State>
 

@@ -6,7 +6,7 @@ import HoldfastSystem
 import Synchronization
 
 /// The entry of a shared cache during a write-through: locks the key, begins its ``HoldOff``, and stores the change.
-final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Sendable {
+final class SharedWriteThrough: WriteThroughEntry {
     private enum Lock {
         /// The cache takes no locks.
         case unused
@@ -37,34 +37,32 @@ final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Senda
     /// How often the entry is read and written conditionally before it is removed instead.
     private static var attempts: Int { 2 }
 
-    private let cache: SharedEntries<Key, Value>
-    private let key: Key
-    private let boxedKey: BoxedKey
+    private let cache: SharedEntries
+    private let key: BoxedKey
     private let options: CacheOptions
     private let needsLock: Bool
     private let watch: KeyWatch
     private let state = Mutex(State())
 
     /// Begins to watch a key; call ``end()`` afterwards.
-    init(_ key: Key, in cache: SharedEntries<Key, Value>, options: CacheOptions, needsLock: Bool) {
+    init(_ key: BoxedKey, in cache: SharedEntries, options: CacheOptions, needsLock: Bool) {
         self.cache = cache
         self.key = key
-        self.boxedKey = cache.memory.box(key)
         self.options = options
         self.needsLock = needsLock
-        self.watch = cache.tierClient.watches.begin(self.boxedKey.name)
+        self.watch = cache.tierClient.watches.begin(self.key.name)
     }
 
     private var tierClient: TierClient { self.cache.tierClient }
     /// The name of the key in the tier.
-    private var name: String { self.boxedKey.name }
+    private var name: String { self.key.name }
 
     /// Takes the steps before the writer is called: the lock, unless it is held already, and the hold-off.
     ///
     /// - Throws: ``CacheError`` with code ``CacheError/Code/lockUnavailable``, or `CancellationError`.
-    func prepare() async throws {
+    func beginHoldOff() async throws {
         let tierClient = self.tierClient
-        let limiter = self.cache.memory.service.beginningWrites
+        let limiter = self.cache.core.service.beginningWrites
         try await limiter.run {
             let change = self.cache.beginChange()
             // The read takes no time beside the lock, and the hold-off is written on the condition that it is still true.
@@ -88,7 +86,7 @@ final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Senda
         try self.refuse(because: CacheError(.tierUnavailable, "the bus has not taken a message in time"))
     }
 
-    private func beginHoldOff(after lookup: TierClient.Lookup, by change: TierChange) async throws {
+    private func beginHoldOff(after lookup: TierClient.Finding, by change: TierChange) async throws {
         do {
             let written = try await self.writeHoldOff(after: lookup, by: change)
             self.state.withLock { state in
@@ -97,8 +95,8 @@ final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Senda
             }
         } catch let error as CacheError where error.code == .tierRefused && self.options.lockOutage == .proceedLocally {
             // A full tier has no room for a hold-off, but none for an old value either once that is removed.
-            do { try await self.cache.beginChange().remove([self.boxedKey]) } catch { try self.refuse(because: error) }
-            self.cache.memory.noteTierFailure(error)
+            do { try await self.cache.beginChange().remove([self.key]) } catch { try self.refuse(because: error) }
+            self.cache.core.noteTierFailure(error)
         } catch {
             try self.refuse(because: error)
         }
@@ -108,13 +106,33 @@ final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Senda
         try Task.checkCancellation()
         throw CacheError(
             .lockUnavailable,
-            "the tier of \(self.cache.memory.name) cannot be told of a write, so the source was not changed",
+            "the tier of \(self.cache.core.name) cannot be told of a write, so the source was not changed",
             underlying: error
         )
     }
 
+    var renewalInterval: Duration { self.tierClient.holdOff?.renewalInterval ?? self.tierClient.loadLease }
+
+    func renewHoldOff() async {
+        do {
+            try await self.cache.core.service.endingWrites.run(isUrgent: true, self.writeNextHoldOff)
+        } catch {
+            self.cache.core.noteTierFailure(error)
+        }
+    }
+
+    func expire() async { await self.cache.endWrite(of: self.key) { try await self.writeExpiry() } }
+
+    func commit(_ change: CheckedChange) async {
+        // When the lock is lost, before or during the change of the cache, its new holder may have written a newer value.
+        let limiter = self.cache.core.service.endingWrites
+        let isStored = self.hasLostLock ? false : (try? await limiter.run { try await self.store(change) }) != nil
+        guard !isStored || self.hasLostLock else { return }
+        await self.cache.endWrite(of: self.key) { try await self.cache.remove([self.key]) }
+    }
+
     /// Begins the hold-off anew, for a writer that is slow.
-    func renewHoldOff() async throws {
+    private func writeNextHoldOff() async throws {
         let change = self.cache.beginChange()
         let lookup = await self.tierClient.lookUp(self.name)
         let isChanged = self.hasSeenChange
@@ -131,23 +149,25 @@ final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Senda
     }
 
     /// Ends the freshness of the entry after an error of the writer, and begins the hold-off anew for a late commit.
-    func expire() async throws {
+    private func writeExpiry() async throws {
         var change = self.cache.beginChange()
         change.onFailure = .ignore
         let lookup = await self.tierClient.lookUp(self.name)
         do {
             _ = try await self.writeHoldOff(after: lookup, by: change, isExpiry: true)
         } catch {
-            try await self.cache.remove(self.key)
+            try await self.cache.remove([self.key])
         }
     }
 
     /// Stores the state that the source has got.
     ///
     /// If the entry was replaced meanwhile or another write may be under way, only the source knows which value is newer.
-    func store(_ written: SourceChange<Value>) async throws {
+    private func store(_ written: CheckedChange) async throws {
         let state = self.state.withLock { $0 }
-        guard var seen = state.heldOff, let change = state.change else { return try await self.cache.remove(self.key) }
+        guard var seen = state.heldOff, let change = state.change else {
+            return try await self.cache.remove([self.key])
+        }
         let isOnlyWrite = seen.holdOffEnd == nil
         // A write with the lock can still follow with a lower version, and has to learn of this one.
         if state.lock == .missing { seen.holdOffEnd = self.endOfWholeHoldOff }
@@ -156,7 +176,7 @@ final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Senda
             let version = try await self.cache.replace(
                 .nothing(seen),
                 of: self.key,
-                with: isOnlyWrite ? written.value : nil,
+                with: isOnlyWrite ? written.content : nil,
                 options: written.options,
                 by: change
             )
@@ -165,7 +185,10 @@ final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Senda
         try await self.removeAfterCommit(keepingHoldOffOf: seen)
     }
 
-    func end() { self.tierClient.watches.end(self.watch, of: self.name) }
+    func end() async {
+        await self.state.withLock { $0.lease.take() }?.release()
+        self.tierClient.watches.end(self.watch, of: self.name)
+    }
 
     /// Whether a change of the key by another call is known; a load is none.
     private var hasSeenChange: Bool {
@@ -175,7 +198,7 @@ final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Senda
         return change > version
     }
 
-    private var endOfWholeHoldOff: Int64? { self.tierClient.holdOff.map { self.cache.memory.now.after($0.duration) } }
+    private var endOfWholeHoldOff: Int64? { self.tierClient.holdOff.map { self.cache.core.now.after($0.duration) } }
 
     /// Removes an entry that has replaced that of this write, and begins no new hold-off.
     ///
@@ -187,13 +210,13 @@ final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Senda
             guard var found = await self.tierClient.lookUp(self.name).keyState else { break }
             if self.state.withLock({ $0.lock == .held }), !self.hasSeenChange { found.holdOffEnd = earlier.holdOffEnd }
             let removal = TierChange.Entry(
-                key: self.boxedKey,
+                key: self.key,
                 write: self.tierClient.removal(of: self.name, at: found)
             )
             guard let versions = try? await change.write([removal]) else { break }
             if versions != [nil] { return }
         }
-        try await self.cache.remove(self.key)
+        try await self.cache.remove([self.key])
     }
 
     // MARK: - The hold-off
@@ -207,7 +230,7 @@ final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Senda
     }
 
     /// Gives the entry a whole hold-off, or removes it and returns `nil` if others keep changing it.
-    private func writeHoldOff(after first: TierClient.Lookup, by change: TierChange, isExpiry: Bool = false)
+    private func writeHoldOff(after first: TierClient.Finding, by change: TierChange, isExpiry: Bool = false)
         async throws
         -> WrittenHoldOff?
     {
@@ -216,18 +239,18 @@ final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Senda
             if case .unavailable(let error) = lookup { throw error }
             guard let seen = lookup.keyState else { break }
             let write = self.holdOff(over: lookup, at: seen, isExpiry: isExpiry)
-            let entry = TierChange.Entry(key: self.boxedKey, write: isExpiry ? write : write.expendable)
+            let entry = TierChange.Entry(key: self.key, write: isExpiry ? write : write.expendable)
             guard case let version?? = try await change.write([entry]).first else { continue }
             var written = WrittenHoldOff(keyState: seen, replaced: seen.version)
             written.keyState.version = version
             return written
         }
-        try await self.cache.beginChange().remove([self.boxedKey])
+        try await self.cache.beginChange().remove([self.key])
         return nil
     }
 
     /// The write of an entry with a whole hold-off; its value stays, so that readers neither wait nor fail.
-    private func holdOff(over lookup: TierClient.Lookup, at seen: KeyState, isExpiry: Bool) -> TierWrite {
+    private func holdOff(over lookup: TierClient.Finding, at seen: KeyState, isExpiry: Bool) -> TierWrite {
         var next = seen
         next.holdOffEnd = self.endOfWholeHoldOff
         let removal = self.tierClient.removal(of: self.name, at: next)
@@ -256,7 +279,7 @@ final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Senda
 
     private var isLockBusy: Bool { self.state.withLock { $0.lock == .busy } }
 
-    /// Waits for the lock under which all processes write the key; call ``unlock()`` afterwards.
+    /// Waits for the lock under which all processes write the key.
     ///
     /// Loads have another lock, because they may take long.
     ///
@@ -266,20 +289,18 @@ final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Senda
         if self.isLockBusy { try await self.lock { try await $0.wait(for: $1, options: $2) } }
     }
 
-    func unlock() async { await self.state.withLock { $0.lease.take() }?.release() }
-
     private func tryLock() async throws {
         guard self.state.withLock({ $0.lock == nil }) else { return }
         try await self.lock { try await $0.tryAcquire($1, options: $2) }
     }
 
-    private func lock(by acquire: (GuardedLocks, Resource, LockOptions) async throws -> Lease?) async throws {
-        let memory = self.cache.memory
-        guard let locks = memory.writeLocks(for: self.options, isRequired: self.needsLock) else {
+    private func lock(by acquire: (LocksWithBreaker, Resource, LockOptions) async throws -> Lease?) async throws {
+        let core = self.cache.core
+        guard let locks = core.writeLocks(for: self.options, isRequired: self.needsLock) else {
             return self.state.withLock { $0.lock = .unused }
         }
         do {
-            let resource = Resource(writeOf: self.name, in: memory.name)
+            let resource = Resource(writeOf: self.name, in: core.name)
             guard
                 let lease = try await acquire(
                     locks,
@@ -289,35 +310,62 @@ final class SharedWriteThrough<Key: Hashable & Sendable, Value: Sendable>: Senda
             else { return self.state.withLock { $0.lock = .busy } }
             self.state.withLock { $0.lease = lease }
             let rank = try await locks.rank(of: lease)
-            if let rank { memory.source?.versions.note(rank: rank) }
+            if let rank { core.source?.versions.note(rank: rank) }
             self.state.withLock { state in
                 state.lock = .held
                 state.rank = rank
             }
         } catch {
             // A store that is full still tells the time.
-            await memory.source?.versions.readClock()
+            await core.source?.versions.readClock()
             try Task.checkCancellation()
             let mayGoOn = !self.needsLock && self.state.withLock { $0.lease == nil }
-            guard mayGoOn, self.options.lockOutage == .proceedLocally, memory.source?.versions.fitsBetweenRanks == true
-            else { throw CacheError.noLock(forWriteIn: memory.name, because: error) }
+            guard mayGoOn, self.options.lockOutage == .proceedLocally, core.source?.versions.fitsBetweenRanks == true
+            else { throw CacheError.noLock(forWriteIn: core.name, because: error) }
             self.state.withLock { $0.lock = .missing }
-            memory.countWriteWithoutLock(error)
+            core.countMissingLock(error)
         }
     }
 }
 
-extension Cache {
+extension CacheCore {
     /// The service with the locks under which keys are written; `nil` if a write takes none.
     ///
     /// One call cannot do without the lock, because its version has to fit among those of the others.
-    func writeLocks(for options: CacheOptions, isRequired: Bool) -> GuardedLocks? {
+    func writeLocks(for options: CacheOptions, isRequired: Bool) -> LocksWithBreaker? {
         let isCoordinated = options.coordination == .distributed || self.options.coordination == .distributed
         return self.isShared && (isCoordinated || isRequired) ? self.service.locks : nil
     }
+}
 
-    func countWriteWithoutLock(_ error: any Error) {
-        self.counts.withLock { $0.unlockedFills &+= 1 }
-        self.service.observe(.unlockedFill(cache: self.name, error: error))
+extension SharedEntries {
+    /// Takes the last step of a write in the tier, and reports its error.
+    ///
+    /// For a cancelled caller, it runs in a task of the service, and is waited for one timeout at most.
+    func endWrite(of key: BoxedKey, by step: @escaping @Sendable () async throws -> Void) async {
+        let service = self.core.service
+        @Sendable func stepOrReport() async {
+            do { try await service.endingWrites.run(step) } catch { self.core.invalidationFailed(error) }
+        }
+        if !Task.isCancelled {
+            do {
+                return try await service.endingWrites.run(step)
+            } catch {
+                guard Task.isCancelled else { return self.core.invalidationFailed(error) }
+            }
+        }
+        self.core.remove(key)
+        let ended = Wakeup()
+        let isAdded = service.tasks.add {
+            await stepOrReport()
+            ended.wake(.finished)
+        }
+        guard isAdded else { return await stepOrReport() }
+        guard service.isRunning else { return }
+        let timer = service.timers.schedule(at: self.core.now.after(self.tierClient.tier.timeout)) {
+            ended.wake(.timer)
+        }
+        _ = await ended.waitUncancelled()
+        service.timers.cancel(timer)
     }
 }

@@ -8,7 +8,7 @@ import Synchronization
 struct SourceChange<Value: Sendable>: Sendable {
     /// `nil` for a removal.
     let value: Value?
-    let options: CacheOptions
+    let checked: CheckedChange
 
     var action: CacheAction<Value> { self.value.map(CacheAction.set) ?? .remove }
 }
@@ -16,7 +16,7 @@ struct SourceChange<Value: Sendable>: Sendable {
 /// Changes one key in the source and in the cache, after earlier changes of the same key.
 ///
 /// With a journal, the change goes to the queue and then to the cache. Otherwise the caller waits for the source; see
-/// `SourceWrite+Waiting.swift`. In a shared cache, both happen under the lock with which all processes write the key.
+/// `WriteThrough.swift`. In a shared cache, both happen under the lock with which all processes write the key.
 struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Makes the change once the key is locked.
     typealias Decision = () async throws -> SourceChange<Value>
@@ -24,9 +24,10 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let cache: Cache<Key, Value>
     let source: SourceAccess<Key, Value>
     let key: Key
+    let boxedKey: BoxedKey
     let options: CacheOptions
     /// The entries in the tier; `nil` in a local cache.
-    let shared: SharedEntries<Key, Value>?
+    let shared: SharedEntries?
     /// When the call began.
     let start: Int64
     /// Whether the new value depends on the old one, so that the change cannot do without the lock.
@@ -46,10 +47,11 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         self.cache = cache
         self.source = source
         self.key = key
+        self.boxedKey = cache.typed.box(key)
         self.options = try cache.optionsOfWrite(of: key, given: options)
-        self.shared = SharedEntries(of: cache)
-        self.start = cache.now
-        if let shared = self.shared { try CacheLimits.check([shared.name(of: key)], in: cache.name) }
+        self.shared = SharedEntries(of: cache.core)
+        self.start = cache.core.now
+        if self.shared != nil { try CacheLimits.check([self.boxedKey.name], in: cache.name) }
     }
 
     /// Sets the value of the key; `nil` removes it.
@@ -57,10 +59,12 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// - Throws: As ``AsyncCache/writeToSource(_:for:options:)``.
     func set(_ value: Value?) async throws {
         let change = try self.checkedChange(to: value)
-        guard let merged = self.source.merged else { return try await self.inTurn { try await self.write { change } } }
+        guard let merged = self.source.merged else {
+            return try await self.underKeyLock { try await self.write { change } }
+        }
         let offer = merged.join(change, of: self.key)
         defer { merged.leave(offer, of: self.key) }
-        try await self.inTurn {
+        try await self.underKeyLock {
             let hasWritten = try await merged.write(offer, of: self.key) { change in
                 try self.source.behind?.checkTimeLeft(ofCallAt: self.start)
                 try await self.write { change }
@@ -72,16 +76,16 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// Replaces the value of the key by one that is computed from it.
     ///
     /// - Throws: As ``AsyncCache/update(_:options:_:)``.
-    func update(loadingWith loader: KeyLoader<Key, Value>, _ makeValue: (Value?) throws -> Value?) async throws
+    func update(loadingWith loader: BoxedLoader, _ makeValue: (Value?) throws -> Value?) async throws
         -> Value?
     {
-        guard self.shared == nil || self.cache.service.locks != nil else {
+        guard self.shared == nil || self.cache.core.service.locks != nil else {
             throw CacheError(.invalidArgument, "an update of the source of \(self.cache.name) needs a lock service")
         }
         var write = self
         write.isUpdate = true
         var new: Value?
-        try await self.inTurn {
+        try await self.underKeyLock {
             if self.source.merged != nil { try self.source.behind?.checkTimeLeft(ofCallAt: self.start) }
             try await write.write {
                 new = try makeValue(await self.oldValue(by: loader))
@@ -91,8 +95,11 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         return new
     }
 
-    private func inTurn(_ work: () async throws -> Void) async throws {
-        try await self.cache.calls.counting(.write) { try await self.source.turns.withLock(for: [self.key], work) }
+    private func underKeyLock(_ work: () async throws -> Void) async throws {
+        try await self.cache.core.calls.counting(.write) {
+            try await self.source.keyLocks.withLock(for: [self.key], work)
+        }
+        await self.cache.core.awaitMessages()
     }
 
     private func write(_ decide: Decision) async throws {
@@ -115,35 +122,66 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         if self.isUpdate, wasLost { throw CacheError.lostLock(ofUpdateIn: self.cache.name, isWritten: true) }
     }
 
+    private func writeAndWait(_ decide: Decision) async throws {
+        let core = self.cache.core
+        var action = CacheAction<Value>.remove
+        let steps = WriteThrough(
+            core: core,
+            source: self.source,
+            key: self.boxedKey,
+            options: self.options,
+            isUpdate: self.isUpdate
+        )
+        try await steps.run {
+            let change = try await decide()
+            action = change.action
+            return change.checked
+        } write: { version in
+            let change = CacheChange(key: self.key, action: action, version: version)
+            if let queue = self.source.behind { return try await queue.writeInBatch(change, calledAt: self.start) }
+            do {
+                try await self.source.writer.write([change])
+                core.counts.withLock { $0.writes &+= 1 }
+            } catch {
+                core.counts.withLock { $0.writeFailures &+= 1 }
+                throw (error as? PartialWriteFailure<Key>)?.failures[self.key] ?? error
+            }
+        }
+    }
+
     /// Throws if the cache refuses a value, which must then not reach the source either.
     private func checkedChange(to value: Value?) throws -> SourceChange<Value> {
-        if let value, let shared = self.shared {
+        guard let value else {
+            return SourceChange(value: nil, checked: CheckedChange(content: nil, options: self.options))
+        }
+        var content = EncodedContent(content: self.cache.typed.box(value: value))
+        if let shared = self.shared {
+            content = try shared.encode(content.content)
             _ = try shared.entry(
-                .value(value),
-                for: self.key,
+                content,
+                for: self.boxedKey,
                 options: self.options,
                 after: .empty,
                 by: shared.beginChange()
             )
-        } else if let value {
-            try self.cache.validation?(value)
+        } else {
+            try self.cache.core.validate(content.content)
         }
-        if value != nil { self.cache.passUpwards(self.options.tags) }
-        return SourceChange(value: value, options: self.options)
+        self.cache.core.passUpwards(self.options.tags)
+        return SourceChange(value: value, checked: CheckedChange(content: content, options: self.options))
     }
 
     /// Reads the value that the last writer has left; with a journal, the source may not have that yet.
-    private func oldValue(by loader: KeyLoader<Key, Value>) async throws -> Value? {
+    private func oldValue(by loader: BoxedLoader) async throws -> Value? {
         let level: CacheOptions.Consistency = self.source.journalled == nil ? .source : .confirmed
-        var read = self.cache.read(
-            self.key,
-            hash: Cache<Key, Value>.hash(self.key),
-            options: self.cache.options.with { $0.consistency = level }
-        ) {
-            try await loader.value(of: self.key, context: $0)
-        }
-        read.isUnderLock = true
-        let content = try await read.content()
+        let core = self.cache.core
+        var query = Query(of: core, policy: core.policy.with { $0.consistency = level }, loader: loader)
+        query.isUnderLock = true
+        let content = try await CacheCore.content(
+            of: self.boxedKey,
+            ownTags: self.cache.typed.keyTags(self.key),
+            by: query
+        )
         return content.hasValue ? try content.get(as: Value.self) : nil
     }
 
@@ -151,59 +189,31 @@ struct SourceWrite<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     private func storeQueued(_ change: SourceChange<Value>, of queue: WriteBehind<Key, Value>) async throws {
         guard let shared = self.shared else {
             guard let value = change.value else { return self.cache.remove(self.key) }
-            return try self.cache.set(value, for: self.key, options: change.options)
+            return try self.cache.set(value, for: self.key, options: change.checked.options)
         }
-        var options = change.options
+        var options = change.checked.options
         if change.value == nil {
-            // Until the source has the removal, the tier has a negative entry with the TTL of a value.
-            options.negativeTimeToLive = nil
-            options.tags = self.cache.keyTags(self.key)
+            // Until the source has the removal, the tier has a negative entry, whatever lifetime the call has chosen.
+            options = try self.cache.options(for: self.key, given: nil)
+            options.tags = self.cache.core.followed.completing(options.tags)
         }
-        let content = change.value.map(Content.value) ?? .notFound
-        let takesLocks = self.cache.writeLocks(for: self.options, isRequired: false) != nil
+        let content = change.checked.content ?? EncodedContent(content: .notFound)
+        let takesLocks = self.cache.core.writeLocks(for: self.options, isRequired: false) != nil
         try await queue.storeEntry(of: self.key, needsHold: takesLocks) {
-            try await shared.store(content, for: self.key, options: options, purpose: .queuedChange)
+            try await shared.store(content, for: self.boxedKey, options: options, purpose: .queuedChange)
         }
     }
 
     /// Removes the key from the cache of all processes.
-    func forgetKey() async {
+    private func forgetKey() async {
         guard let shared = self.shared else { return self.cache.remove(self.key) }
-        await self.endInTier {
+        await shared.endWrite(of: self.boxedKey) {
             do {
-                try await shared.remove(self.key)
+                try await shared.remove([self.boxedKey])
             } catch {
                 await self.source.journalled?.noteStaleEntries(of: [self.key])
                 throw error
             }
         }
-    }
-
-    /// Takes a last step in the tier and reports its error.
-    ///
-    /// For a cancelled caller, it runs in a task of the service, and is waited for one timeout at most.
-    func endInTier(_ step: @escaping @Sendable () async throws -> Void) async {
-        let service = self.cache.service
-        @Sendable func stepOrReport() async {
-            do { try await service.endingWrites.run(step) } catch { self.cache.invalidationFailed(error) }
-        }
-        if !Task.isCancelled {
-            do {
-                return try await service.endingWrites.run(step)
-            } catch {
-                guard Task.isCancelled else { return self.cache.invalidationFailed(error) }
-            }
-        }
-        self.cache.remove(self.key)
-        let ended = Wakeup()
-        let isAdded = service.tasks.add {
-            await stepOrReport()
-            ended.wake(.finished)
-        }
-        guard isAdded else { return await stepOrReport() }
-        guard service.isRunning, let timeout = self.shared?.tierClient.tier.timeout else { return }
-        let timer = service.timers.schedule(at: self.cache.now.after(timeout)) { ended.wake(.timer) }
-        _ = await ended.waitUncancelled()
-        service.timers.cancel(timer)
     }
 }

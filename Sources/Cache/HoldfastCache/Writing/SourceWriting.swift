@@ -23,7 +23,7 @@ extension Cache {
     /// - Throws: Without a journal: the error of the writer, or `CancellationError`. It is unknown then whether the
     ///   source has the value, and the next read loads the key. Write-behind: ``CacheError`` with code
     ///   ``CacheError/Code/writerFull``, ``CacheError/Code/storage`` or ``CacheError/Code/notRunning``. All:
-    ///   ``CacheError/Code/invalidArgument``, or the error of the validation, the codec or the encryption. With a
+    ///   ``CacheError/Code/invalidArgument``, also for a value that is not valid, or the error of the codec or the encryption. With a
     ///   journal, a call that throws has changed nothing.
     public func writeToSource(_ value: Value, for key: Key, options: CacheOptions? = nil) async throws {
         try await SourceWrite(of: key, in: self, options: options).set(value)
@@ -79,22 +79,6 @@ extension Cache {
     @discardableResult
     public func discardDeadLetters(_ keys: [Key]) async throws -> Int {
         try await self.source?.behind?.discard(keys) ?? 0
-    }
-
-    /// Records that keys could not be removed from the cache of all processes.
-    func invalidationFailed(_ error: any Error, count: Int = 1) {
-        self.recovery?.requireFlush()
-        self.counts.withLock { $0.invalidationFailures &+= UInt64(count) }
-        self.service.observe(.invalidationFailed(cache: self.name, error: error))
-    }
-
-    /// The queued change of a key as the content of an entry.
-    func queuedWrite(of key: BoxedKey) -> BoxedContent? {
-        switch self.source?.journalled?.pending(key.unboxed()) {
-        case .set(let value)?: self.box(value: value)
-        case .remove?: .notFound
-        case nil: nil
-        }
     }
 }
 

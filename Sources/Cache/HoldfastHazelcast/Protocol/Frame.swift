@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
+import HoldfastTiers
 import NIOCore
 
 /// A part of a message of the Open Binary Client Protocol 2: length (4 bytes), flags (2) and content.

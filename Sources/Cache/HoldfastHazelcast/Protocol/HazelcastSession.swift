@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastConnection
 import HoldfastRequestClient
+import HoldfastTiers
 import NIOCore
 
 /// The protocol of one connection to a member: `CP2`, an authentication, and then requests and replies in any order.

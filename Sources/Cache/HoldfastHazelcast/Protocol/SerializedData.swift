@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
+import HoldfastTiers
 
 /// Hazelcast's serialization of strings and byte arrays: partition hash (0), type and length as big-endian numbers of 4
 /// bytes, and the content.

@@ -40,7 +40,8 @@ BEGIN
     LOOP
         wanted := holdfast.cache_key_v1(f[1]);
         lease_end := now() + f[3]::bigint * interval '1 millisecond';
-        SELECT * INTO item FROM holdfast.cache_entries WHERE key = wanted;
+        -- entries.sql says how a restored table of generations is recognised.
+        SELECT * INTO item FROM holdfast.cache_entries WHERE key = wanted AND (f[2] <> 'get' OR (claim_token = xmin::text::bigint) IS NOT FALSE);
         -- The two commands of a cold miss come first, because each expression that runs is prepared anew in each call.
         IF NOT FOUND AND f[2] IN ('read', 'claim') THEN
             INSERT INTO holdfast.cache_entries VALUES (

@@ -1,6 +1,9 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- Grows with each change of a function of caches, so that no program replaces those of a later version.
-CREATE OR REPLACE FUNCTION holdfast.cache_revision() RETURNS integer LANGUAGE sql IMMUTABLE AS $$ SELECT 7 $$;
+CREATE OR REPLACE FUNCTION holdfast.cache_revision() RETURNS integer LANGUAGE sql IMMUTABLE AS $$ SELECT 8 $$;
+
+-- A restored dump has entries that were removed since. So the row with the generations of a namespace keeps the id of the
+-- transaction that wrote it in claim_token. In a restored row that is not its xmin: it counts as lost, which ends all entries.
 
 -- A name, shortened to what an index takes.
 CREATE OR REPLACE FUNCTION holdfast.cache_key_v1(name text) RETURNS text LANGUAGE sql STABLE AS $$
@@ -30,7 +33,8 @@ BEGIN
         CASE f[1]
         WHEN 'time' THEN RETURN NEXT (date_part('epoch', clock_timestamp()) * 1e6)::bigint;
         WHEN 'get', 'tagged' THEN
-            SELECT * INTO item FROM holdfast.cache_entries WHERE key = holdfast.cache_key_v1(f[2]) AND value <> '';
+            SELECT * INTO item FROM holdfast.cache_entries WHERE key = holdfast.cache_key_v1(f[2]) AND value <> ''
+                AND (split_part(f[2], '.', 2) <> 'marks' OR (claim_token = xmin::text::bigint) IS NOT FALSE);
             RETURN NEXT concat_ws(E'\t', item.name, item.revision, encode(item.value, 'hex'),
                 CASE f[1] WHEN 'tagged' THEN holdfast.cache_generations_v3(split_part(f[2], '.', 1) || '.', item.tags) END);
         WHEN 'version' THEN
@@ -72,6 +76,7 @@ DECLARE
     new_tags bigint[];
     new_end timestamptz;
     new_revision CONSTANT uuid := gen_random_uuid();
+    own_xid bigint;
     wakes boolean;
     removed integer := 0;
 BEGIN
@@ -85,14 +90,20 @@ BEGIN
         new_end := now() + f[3]::bigint * interval '1 second';
         new_value := decode(f[4], 'hex');
         new_tags := f[5]::bigint[];
-        IF split_part(wanted, '.', 2) = 'marks' THEN PERFORM holdfast.cache_archive_v3(left(wanted, -5), expected, new_value); END IF;
+        own_xid := NULL;
+        IF split_part(wanted, '.', 2) = 'marks' THEN
+            own_xid := pg_current_xact_id()::text::bigint % 4294967296;
+            DELETE FROM holdfast.cache_entries WHERE key = wanted AND claim_token <> xmin::text::bigint;
+            PERFORM holdfast.cache_archive_v3(left(wanted, -5), expected, new_value);
+        END IF;
         -- A new version, in bytes 5 to 12, ends the claim: it is the claimant's value, or makes its write fail.
         UPDATE holdfast.cache_entries SET value = new_value, revision = new_revision, tags = new_tags, expires = greatest(new_end, claimed_until),
+            claim_token = coalesce(own_xid, claim_token),
             claimant = CASE WHEN claimant IS NOT NULL AND substr(value, 5, 8) = substr(new_value, 5, 8) THEN claimant END
         WHERE key = wanted AND revision = expected RETURNING is_awaited AND claimant IS NULL INTO wakes;
         IF NOT FOUND AND f[2] = '' THEN
-            INSERT INTO holdfast.cache_entries (key, name, value, revision, expires, tags)
-            VALUES (wanted, f[1], new_value, new_revision, new_end, new_tags) ON CONFLICT DO NOTHING;
+            INSERT INTO holdfast.cache_entries (key, name, value, revision, expires, tags, claim_token)
+            VALUES (wanted, f[1], new_value, new_revision, new_end, new_tags, own_xid) ON CONFLICT DO NOTHING;
         END IF;
         replies[line_number] := CASE WHEN FOUND THEN 't' ELSE 'f' END;
         IF wakes THEN PERFORM holdfast.cache_wake_v3(wanted); END IF;

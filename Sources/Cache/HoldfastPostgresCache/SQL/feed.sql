@@ -10,13 +10,14 @@ WITH RECURSIVE below (part) AS (
 TABLE above
 $$;
 
--- The senders that a table and its relatives lack, or have in another form; see trigger.sql. A table is watched
+-- The senders that a table and its relatives lack, or have in another form; see trigger.sql. One that an import can skip
+-- counts for the owner, who can change that. A table is watched
 -- without its rows if a relative's sender for TRUNCATE has an argument.
 CREATE OR REPLACE FUNCTION holdfast.cache_missing_triggers_v2(target regclass)
 RETURNS TABLE (relation regclass, title text, operation text, changed_rows text, is_replaced boolean) LANGUAGE sql STABLE
 SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 WITH parts AS MATERIALIZED (
-    SELECT part, relkind, relhassubclass FROM holdfast.cache_relatives_v1(target) AS part JOIN pg_class ON oid = part
+    SELECT part, relkind, relhassubclass, relowner FROM holdfast.cache_relatives_v1(target) AS part JOIN pg_class ON oid = part
 ), choice (is_whole) AS MATERIALIZED (
     SELECT EXISTS (SELECT FROM parts JOIN pg_trigger ON tgrelid = part AND tgname = 'holdfast' || '_truncate' AND tgnargs > 0)
 )
@@ -30,6 +31,7 @@ FROM choice, parts CROSS JOIN unnest('{insert,delete,update,truncate}'::text[]) 
 ) AS form (has_rows) LEFT JOIN pg_trigger ON tgrelid = part AND tgname = 'holdfast' || '_' || event
     AND tgfoid = 'holdfast.cache_changed_v1()'::regprocedure
 WHERE CASE event WHEN 'truncate' THEN tgnargs IS NULL AND relkind <> 'f' ELSE tgnargs IS DISTINCT FROM has_rows::integer END
+    OR tgenabled = 'O' AND pg_has_role(relowner, 'USAGE')
 ORDER BY part
 $$;
 
@@ -39,11 +41,13 @@ SET search_path = pg_catalog, pg_temp AS $$
 SELECT (1181050212::bigint << 32) + min(part::bigint) FROM holdfast.cache_relatives_v1(target) AS part
 $$;
 
--- Adds the collectors that the senders of one table lack, and renews those with outdated arguments.
+-- Adds the collectors that the senders of one table lack, and renews those with outdated arguments. For the owner, it makes
+-- all triggers fire also in a session with session_replication_role = replica; disabled ones stay so.
 CREATE OR REPLACE FUNCTION holdfast.cache_add_collectors_v2(target regclass) RETURNS void LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp SET jit = off AS $$
 DECLARE
     t record;
+    enabling text;
 BEGIN
     FOR t IN SELECT * FROM (
 @OUTDATED_COLLECTORS@
@@ -51,6 +55,15 @@ BEGIN
         EXECUTE format('CREATE %s TRIGGER %I AFTER %s ON %s REFERENCING %s EXECUTE FUNCTION holdfast.cache_collect_v2(%s)',
             CASE WHEN t.is_replaced THEN 'OR REPLACE' END, t.title, t.event, target, t.transition, array_to_string(t.arguments, ', '));
     END LOOP;
+    SELECT string_agg(format('ENABLE ALWAYS TRIGGER %I', tgname), ', ') INTO enabling FROM pg_trigger JOIN pg_class ON pg_class.oid = tgrelid
+    WHERE tgrelid = target AND tgenabled = 'O' AND pg_has_role(relowner, 'USAGE')
+        AND tgfoid IN ('holdfast.cache_changed_v1()'::regprocedure, 'holdfast.cache_collect_v2()'::regprocedure);
+    IF enabling IS NULL THEN RETURN; END IF;
+    BEGIN
+        EXECUTE format('ALTER TABLE ONLY %s %s', target, enabling);
+    EXCEPTION WHEN object_in_use THEN
+        -- The transaction has deferred checks on the table. A feed or the next repair does it.
+    END;
 EXCEPTION WHEN duplicate_object THEN
     -- Another session has added them meanwhile.
 END $$;
@@ -76,6 +89,10 @@ BEGIN
             PERFORM holdfast.cache_add_collectors_v2(previous);
         END IF;
         previous := t.relation;
+        -- One that has the right form is only enabled.
+        CONTINUE WHEN t.is_replaced AND (t.operation = 'truncate' OR num_nonnulls(t.changed_rows) = (
+            SELECT tgnargs FROM pg_trigger WHERE tgrelid = t.relation AND tgname = t.title
+        ));
         IF t.is_replaced THEN
             EXECUTE format('DROP TRIGGER %I ON %s', t.title, t.relation);
             EXECUTE format('DROP TRIGGER IF EXISTS %I ON %s', 'holdfast' || '_collect_' || t.operation, t.relation);
@@ -122,14 +139,17 @@ BEGIN
 END $$;
 
 -- A step of watch_table for a running feed. Writers wait behind it, so it is short and gives up soon.
--- Returns a digest, and after a tab the name of the table. The digest is empty while triggers are missing. It changes when
--- a relative has gone, and when a sender was disabled for a while, because no trigger tells of that.
+-- Returns a digest, and after a tab the name of the table. The digest is empty while triggers are missing. It changes with
+-- what no trigger tells of: a relative has gone, a sender was disabled for a while, or ALTER TABLE has changed columns or rows.
 CREATE OR REPLACE FUNCTION holdfast.cache_watch_v1(target regclass) RETURNS text LANGUAGE plpgsql
 SET search_path = pg_catalog, pg_temp SET lock_timeout = '200ms' AS $$
 DECLARE
     root text := E'\t' || (SELECT relname FROM pg_class WHERE oid = coalesce(pg_partition_root(target), target));
     disabled regclass;
 BEGIN
+    IF EXISTS (SELECT FROM holdfast.cache_relatives_v1(target) AS part JOIN pg_subscription_rel ON srrelid = part) THEN
+        RAISE feature_not_supported USING MESSAGE = 'logical replication writes it and fires no trigger; follow the table of the publisher';
+    END IF;
     -- Where only collectors are missing or outdated, the repair of the schema mends them.
     IF EXISTS (SELECT FROM holdfast.cache_missing_triggers_v2(target)) THEN
         IF NOT pg_try_advisory_xact_lock(holdfast.cache_watch_lock_v2(target)) THEN RETURN root; END IF;
@@ -148,7 +168,10 @@ BEGIN
         JOIN pg_trigger AS sender ON tgrelid = part AND tgfoid = 'holdfast.cache_changed_v1()'::regprocedure
         JOIN pg_depend AS creation ON classid = 'pg_trigger'::regclass AND objid = sender.oid AND refclassid = 'pg_proc'::regclass
         WHERE sender.xmin <> creation.xmin ORDER BY 1
-    ), 0), root);
+    ), hash_array_extended(ARRAY(
+        SELECT concat_ws(' ', relfilenode, attnum, attname, atttypid, atttypmod) FROM holdfast.cache_relatives_v1(target) AS part
+        JOIN pg_class ON oid = part JOIN pg_attribute ON attrelid = part AND attnum > 0 ORDER BY 1
+    ), 0)), root);
 END $$;
 
 -- Removes the triggers of watch_table.

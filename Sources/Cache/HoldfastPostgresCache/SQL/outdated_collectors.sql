@@ -1,6 +1,6 @@
 -- SPDX-License-Identifier: Apache-2.0
 -- The collectors that senders lack, so that each change concerns the whole table, and those whose arguments are outdated,
--- which only makes them slower. PostgreSQL 13 cannot replace a trigger, and a later one would undo ENABLE or DISABLE.
+-- which only makes them slower. PostgreSQL 13 cannot replace a trigger, and a later one would undo DISABLE.
 SELECT sender.tgrelid AS relation, 'holdfast' || '_collect_' || event AS title, event, transition, arguments,
     collector.oid IS NOT NULL AS is_replaced
 FROM (VALUES
@@ -13,5 +13,5 @@ LEFT JOIN LATERAL (
 @KEY OF sender.tgrelid@
     LIMIT 1
 ) AS key (arguments) ON true
-WHERE collector.oid IS NULL OR collector.tgenabled = 'O' AND current_setting('server_version_num')::integer >= 140000
+WHERE collector.oid IS NULL OR collector.tgenabled IN ('O', 'A') AND current_setting('server_version_num')::integer >= 140000
     AND encode(collector.tgargs, 'escape') <> array_to_string(arguments, E'\\000') || E'\\000'

@@ -1,18 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastCore
 import HoldfastRedisClient
+import HoldfastTiers
 import NIOCore
 import Synchronization
 
 /// Finds out what the masters of a tier have lost in a failover or a restart.
 ///
 /// The result is the *minimum* of a namespace: caches use no entry whose version or generation is below it. It is stored
-/// with the generations, so that it also holds for other processes and later masters. Two findings raise it:
+/// with the generations, so that it also holds for other processes and later masters. Three findings raise it:
 ///
 /// - A master has started from a snapshot. Every process sees that in its ``ServerHistory``.
 /// - A master lacks a change that this process has made or has heard of; see ``ChangeTrail``.
+/// - A master was promoted, and no process has seen that; see ``Promotion``.
 ///
 /// Each connection is checked before a cache uses what it has answered. A timer reads the offset after changes, and
 /// checks a new master even if this process reads nothing. It sends nothing while there is neither.
@@ -27,6 +28,7 @@ final class LossDetector: Sendable {
         /// The run of the server at that time; `nil` if it refuses `INFO`.
         var run: String?
         var history: ServerHistory?
+        var promotion: Promotion?
         var trails: [Namespace: ChangeTrail] = [:]
         /// Whether a change that is not checked may have gone to another server.
         var hasStrayChange = false
@@ -44,6 +46,7 @@ final class LossDetector: Sendable {
         var minimums: [Namespace: UInt64] = [:]
         /// The namespaces with a loss that the other processes have not been told of.
         var unreported: Set<Namespace> = []
+        var hasSeenPromotion = false
         var timer: RepeatedTask?
         var subscription: SignalSubscription?
 
@@ -96,8 +99,15 @@ final class LossDetector: Sendable {
     // MARK: - The minimum
 
     /// Returns the minimum of a namespace, after a check of new connections to the masters of some keys.
-    func minimum(in namespace: String, checking keys: [String]) async throws(LockError) -> UInt64 {
+    ///
+    /// An operator who only looks decides nothing about a promotion.
+    func minimum(in namespace: String, checking keys: [String], mayDecide: Bool = true) async throws(LockError)
+        -> UInt64
+    {
         try await self.checkMasters(of: keys)
+        if mayDecide, self.state.withLock({ $0.hasSeenPromotion }) {
+            for master in self.masters(of: keys) { try await self.decide(about: Array(namespace.utf8), on: master) }
+        }
         return self.minimum(in: namespace)
     }
 
@@ -195,6 +205,11 @@ final class LossDetector: Sendable {
         return loop.makeFutureWithTask {
             _ = try? await self.client.atOnce(due) { master throws(LockError) in try await self.check(master) }
             for namespace in self.state.withLock({ $0.unreported }) { try? await self.report(namespace) }
+            for master in due where self.trusts(master) {
+                for namespace in self.state.withLock({ $0[master].trails.keys }) {
+                    try? await self.decide(about: namespace, on: master)
+                }
+            }
         }
     }
 
@@ -228,6 +243,36 @@ final class LossDetector: Sendable {
         self.state.withLock { if $0.minimums[name] ?? 0 <= minimum { $0.unreported.remove(name) } }
     }
 
+    /// Makes sure that some process has decided whether a namespace keeps its entries after the promotion of a master.
+    private func decide(about name: Namespace, on master: RedisMaster) async throws(LockError) {
+        guard let promotion = self.state.withLock({ $0[master].promotion }), !promotion.decided.contains(name) else {
+            return
+        }
+        let names = CacheKeys(prefix: self.prefix, namespace: String(decoding: name, as: UTF8.self))
+        if !promotion.isWitnessed, try await !promotion.isRecorded(in: names, by: self.client) {
+            let time = try await self.time(of: master)
+            self.state.withLock { state in
+                state.raise(name, to: time)
+                state.unreported.insert(name)
+            }
+        }
+        if self.state.withLock({ $0.unreported.contains(name) }) {
+            // A server that takes no writes must still be read.
+            guard (try? await self.report(name)) != nil else { return self.noteDecision(about: name, on: master) }
+        }
+        await promotion.record(in: names, by: self.client)
+        self.noteDecision(about: name, on: master)
+    }
+
+    private func noteDecision(about name: Namespace, on master: RedisMaster) {
+        self.state.withLock { _ = $0[master].promotion?.decided.insert(name) }
+    }
+
+    /// Reads the clock of a master, in µs.
+    private func time(of master: RedisMaster) async throws(LockError) -> UInt64 {
+        try await self.client.run(["TIME"], on: .master(master)).clock()
+    }
+
     // MARK: - Checking a master
 
     /// Checks a master, or waits for the check that is in flight.
@@ -256,7 +301,14 @@ final class LossDetector: Sendable {
             let verdict = subject.trail.verdict(by: history, isNewConnection: isNew)
             if verdict != .kept { try await self.examine(subject, verdict: verdict, on: master, history: history) }
         }
+        let isWitness = nodes.contains { other in
+            other.history.map {
+                other.master === master || $0.id == history?.formerID || self.access.isRetired(other.master)
+            } ?? false
+        }
         self.state.withLock { state in
+            state[master].promotion = Promotion(of: history, after: state[master].promotion, isWitnessed: isWitness)
+            if state[master].promotion != nil { state.hasSeenPromotion = true }
             if case .snapshot(let limit)? = history?.source { state.restoredAt = max(state.restoredAt, limit) }
             for subject in subjects { Self.advance(subject, to: history, on: master, in: &state) }
             state[master].history = history
@@ -277,8 +329,13 @@ final class LossDetector: Sendable {
             if let later, node.isConnectionChecked { return (later, node.session) }
         }
         // The server has refused `INFO` in the handshake.
-        if let session = connection.session, connection.report.id == nil { return (nil, session) }
+        if let session = connection.session, connection.report.id == nil {
+            // The end of the connection then tells of a restart, unless a proxy keeps it; its clock gives that away.
+            _ = try await self.time(of: node.master)
+            return (nil, session)
+        }
         var history = ServerHistory(try await self.ask(node.master, for: ["INFO"]), at: .now)
+        if history == nil, connection.report.id != nil, !connection.isStandalone { throw RedisProxy.hidesServer }
         if let reported = history { history?.source = try await self.source(of: reported, on: connection) }
         return (connection.report.id == nil ? nil : history, connection.session)
     }
@@ -333,9 +390,7 @@ final class LossDetector: Sendable {
         on master: RedisMaster,
         history: ServerHistory?
     ) async throws(LockError) {
-        guard let time = try await self.client.run(["TIME"], on: .master(master)).microseconds else {
-            throw CacheFailure.unreadable
-        }
+        let time = try await self.time(of: master)
         // A message can have a version of another kind of tier.
         let witnesses = subject.trail.witnesses(for: history).filter { $0.version <= time + CacheRecord.furthestAhead }
         // The clock of the former master may have been ahead.

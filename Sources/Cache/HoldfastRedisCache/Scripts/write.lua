@@ -5,11 +5,12 @@
 -- ARGV: 'always' or the expected version (16 digits), the token (20 digits), the time to live in ms,
 -- the payload, and what it is: a 'fresh' or an 'expired' entry of a cache, or 'other' bytes; the id of the write (16
 -- digits) or 0; the minimum of the namespace; how long the write counts as a removal, in ms; the start of the first
--- window, if an unconditional write with an id must not be applied twice, or 0; the window.
+-- window, if an unconditional write with an id must not be applied twice, or 0; 1 to leave a tenth of the memory to
+-- locks, or 0; the window.
 --
--- Returns 1, the new version and whether a process waits for the claim,
--- or 0 and the version, token and base of the entry if the condition is not met. An entry
--- that ends before the tombstone it replaces leaves the tombstone for the remaining time. A writer with a higher token
+-- Returns 1, the new version, the bytes that entries may still take (-1 if unknown or unlimited) and whether a process
+-- waits for the claim, or 0 and the version, token and base of the entry if the condition is not met.
+-- An entry that ends before the tombstone it replaces leaves the tombstone for the remaining time. A writer with a higher token
 -- may replace an entry with the same or an older base version, because the writer of that entry had lost the lock.
 local entry, failure = read_entry(KEYS[1])
 if failure then return failure end
@@ -48,12 +49,25 @@ else
   head = sealed('HFC2V' .. head)
 end
 local value = head .. ARGV[4]
-local reply = redis.pcall('SET', KEYS[1], value, 'PX', ttl)
+
+-- Returns the bytes up to nine tenths of the memory of a server that evicts nothing; nil for any other server.
+local function read_room()
+  local info = redis.pcall('INFO', 'memory')
+  if type(info) ~= 'string' or not string.find(info, '\nmaxmemory_policy:noeviction\r', 1, true) then return nil end
+  local function number(name) return tonumber(string.match(info, '\n' .. name .. ':(%d+)') or '0') end
+  if number('maxmemory') == 0 then return nil end
+  return math.floor(number('maxmemory') * 0.9) - number('used_memory') + number('mem_not_counted_for_evict') - #value
+end
+
+local room = ARGV[10] == '1' and read_room() or nil
+local is_crowded = room and room < 0
+local reply = { err = 'OOM caches leave a tenth of maxmemory to locks' }
+if not is_crowded then reply = redis.pcall('SET', KEYS[1], value, 'PX', ttl) end
 if not reply.err then
-  if not KEYS[2] then return { 1, version } end
+  if not KEYS[2] then return { 1, version, room or -1, false } end
   local token, mark = read_claim(KEYS[2])
   if tonumber(token) == tonumber(ARGV[2]) then delete_claim(KEYS[2]) end
-  return { 1, version, mark == '!' }
+  return { 1, version, room or -1, mark == '!' }
 end
 -- A server without free memory must not keep the value that the writer has declared outdated.
 if is_full(reply) and entry.kind ~= 'N' then
@@ -64,6 +78,11 @@ if is_full(reply) and entry.kind ~= 'N' then
     store(KEYS[1], tombstone(version), math.max(TOMBSTONE_TTL, entry.remaining))
     return reply
   end
+end
+if is_crowded then
+  -- The placeholders of further misses would take the rest.
+  if entry.kind == 'P' then redis.pcall('DEL', KEYS[1]) end
+  return reply
 end
 -- Raises the error.
 redis.call('SET', KEYS[1], value, 'PX', ttl)

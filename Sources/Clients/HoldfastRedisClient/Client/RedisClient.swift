@@ -333,9 +333,7 @@ package final class RedisClient: Sendable {
             }
             return .sendLater(try await self.retryReason(for: error, from: target.connection, sentAt: sentAt))
         case .success(let reply) where request == nil:
-            guard let time = reply.microseconds else {
-                throw LockError(.storeCorrupted, "the Redis server gave an unexpected reply to TIME")
-            }
+            let time = try reply.clock()
             target.connection.serverClock.withLock { $0 = ServerClockReading(time: time, receivedAt: .now()) }
             return .sendAgain
         case .success(let reply):

@@ -182,6 +182,9 @@ package final class RedisCluster: Sendable {
         self.state.withLock { $0.map }?.closedHost(of: nil).map { self.noPort(on: $0) }
     }
 
+    /// The ids of the masters and replicas, as far as they are known.
+    package var nodeIDs: Set<String> { self.state.withLock { $0.map?.nodeIDs } ?? [] }
+
     /// Returns all masters in the order of their addresses; in a ``PartialListing``, those that answer.
     package func masters() async throws(LockError) -> [RedisMaster] {
         if self.state.withLock({ $0.map }) == nil, let error = await self.refresh(after: Self.shortestPause) {

@@ -15,7 +15,7 @@ package struct SlotMap: Sendable, Hashable {
     /// The replicas, which can report the slot map too.
     package private(set) var replicas: [RedisAddress] = []
     /// The ids of the nodes, if the server tells them.
-    private var nodeIDs: Set<String> = []
+    private(set) var nodeIDs: Set<String> = []
     private var owners = Array(repeating: Self.nobody, count: RedisSlot.count)
     /// The masters without a port for connections of the configured kind.
     ///

@@ -94,7 +94,7 @@ package final class CommandConnection: RedisConnectionDelegate {
     var isUnreachable: Bool { self.connection.isUnreachable }
 
     /// Whether the last connected server reported that it is neither a node of a cluster nor a proxy.
-    var isStandalone: Bool { self.connection.isStandalone }
+    package var isStandalone: Bool { self.connection.isStandalone }
 
     /// A number that differs for each time that the connection is opened; `nil` if it is not ready.
     package var session: Int? { self.connection.session }
@@ -426,7 +426,7 @@ package final class CommandConnection: RedisConnectionDelegate {
         func resumeCallers() {
             for index in self.recipients.indices {
                 switch self.recipients[index] {
-                case .one(let promise): promise.resume(.success(self.replies[index]))
+                case .one(let promise): promise.resume(self.replies[index].outcome)
                 case .several(let promises): Self.share(self.replies[index], among: promises)
                 }
             }
@@ -439,7 +439,7 @@ package final class CommandConnection: RedisConnectionDelegate {
             } else {
                 var all = RedisReply.null
                 if case .error = reply { all = reply }
-                for promise in promises { promise.resume(.success(all)) }
+                for promise in promises { promise.resume(all.outcome) }
             }
         }
     }
@@ -492,6 +492,13 @@ package final class CommandConnection: RedisConnectionDelegate {
         }
     }
 
+    /// Returns whether keys are known to be on other servers than the one that has answered a `SCAN`.
+    @concurrent
+    func hasScatteredKeys(by deadline: NIODeadline) async -> Bool {
+        guard !self.isStandalone, await !self.hasAllKeys(by: deadline) else { return false }
+        return self.keyspace.withLock { $0.finding == .scattered }
+    }
+
     /// Passes the result of ``hasAllKeys(by:)`` to a handler, which is called once, on any thread.
     package func findKeys(by deadline: NIODeadline, done: @escaping @Sendable (Bool) -> Void) {
         enum Step {
@@ -501,7 +508,7 @@ package final class CommandConnection: RedisConnectionDelegate {
         let step = self.keyspace.withLock { keyspace -> Step in
             switch keyspace.finding {
             case .together: return .answer(true)
-            case .apart: return .answer(false)
+            case .apart, .scattered: return .answer(false)
             case .unknown: break
             }
             if keyspace.waiting != nil {

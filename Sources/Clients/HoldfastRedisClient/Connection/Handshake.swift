@@ -85,6 +85,7 @@ package struct Handshake: Sendable {
 
     private mutating func check(_ reply: RedisReply, to step: Step) throws(LockError) {
         if case .error(let line) = reply {
+            if let outage = RedisProxy.outage(in: line) { throw outage }
             let meaning = RedisErrorLine(line)
             switch step {
             // Errors of explicit settings must not be ignored.

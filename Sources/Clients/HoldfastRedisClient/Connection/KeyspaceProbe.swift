@@ -15,7 +15,9 @@ package struct KeyspaceProbe: Sendable {
     package enum Finding: Sendable, Hashable {
         /// One server has all keys, so one script call can be about several locks.
         case together
-        /// The keys are on several servers, or the user has no permission to test it; each lock needs its own call.
+        /// The keys are on several servers, so each lock needs its own call.
+        case scattered
+        /// That may be so, but the server or the permissions of the user do not tell.
         case apart
         /// The server could not answer.
         case unknown
@@ -48,11 +50,14 @@ package struct KeyspaceProbe: Sendable {
     package func finding(_ outcomes: [Result<RedisReply, LockError>]) -> Finding {
         let replies = outcomes.compactMap { try? $0.get() }
         guard replies.count == self.keys.count + 2 else { return .unknown }
+        for case .error(let line) in replies where RedisErrorLine(line).kind == "MOVED" { return .scattered }
         if case .error(let line) = replies[0] {
             // Other errors may be temporary.
-            return ["ERR", "NOPERM", "CROSSSLOT", "MOVED", "ASK"].contains(RedisErrorLine(line).kind)
+            return ["ERR", "NOPERM", "CROSSSLOT", "ASK"].contains(RedisErrorLine(line).kind)
                 ? .apart : .unknown
         }
-        return replies[1...self.keys.count].allSatisfy { $0.text == self.value } ? .together : .apart
+        let values = replies[1...self.keys.count]
+        if values.contains(.null) { return .scattered }
+        return values.allSatisfy { $0.text == self.value } ? .together : .apart
     }
 }

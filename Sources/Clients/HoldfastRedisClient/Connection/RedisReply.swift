@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+package import HoldfastCore
+
 /// The reply of a Redis server to one command (RESP2).
 package enum RedisReply: Sendable, Hashable {
     /// No value.
@@ -34,11 +36,16 @@ package enum RedisReply: Sendable, Hashable {
         }
     }
 
-    /// The server's clock in µs, if this is a reply to `TIME`.
-    package var microseconds: UInt64? {
+    /// Returns the server's clock in µs from a reply to `TIME`.
+    ///
+    /// - Throws: ``LockError`` for an error reply, and for a reply that is not from Redis.
+    package func clock() throws(LockError) -> UInt64 {
+        if case .error(let line) = self { throw RedisErrorLine(line).error }
         guard let parts = self.elements, parts.count == 2, let seconds = parts[0].text.flatMap({ UInt64($0) }),
-            let rest = parts[1].text.flatMap({ UInt64($0) }), seconds < 1 << 40, rest < 1_000_000
-        else { return nil }
+            let rest = parts[1].text.flatMap({ UInt64($0) }), seconds < 1 << 32
+        else { throw LockError(.storeCorrupted, "the Redis server gave an unexpected reply to TIME") }
+        // Envoy counts its second number from 1970 too.
+        guard rest < 1_000_000 else { throw RedisProxy.hidesServer }
         return seconds * 1_000_000 + rest
     }
 

@@ -163,7 +163,8 @@ package final class RedisReplicas: Sendable {
         in session: Int?,
         askedAt: ContinuousClock.Instant
     ) {
-        let (info, clock) = ((try? outcomes[0].get())?.text, (try? outcomes[1].get())?.microseconds)
+        let info = (try? outcomes[0].get())?.text
+        let clock = try? outcomes[1].get().clock()
         let (addresses, gone) = self.state.withLock { state in
             guard !state.isClosed else { return ([RedisAddress](), [CommandConnection]()) }
             state.nextCheck = askedAt + self.configuration.maximumReplicaLag / 10

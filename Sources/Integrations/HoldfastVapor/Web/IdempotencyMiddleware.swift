@@ -2,7 +2,7 @@
 
 #if Vapor
 import HTTPTypes
-public import HoldfastCache
+import HoldfastCache
 public import HoldfastWeb
 import NIOCore
 public import Vapor

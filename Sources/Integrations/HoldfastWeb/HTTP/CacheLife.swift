@@ -11,12 +11,13 @@ extension Freshness {
     package func options(from defaults: CacheOptions) -> CacheOptions {
         func duration(_ seconds: Double?) -> Duration? { seconds.map { .milliseconds(Int64(min($0, 1e10) * 1000)) } }
         return defaults.with { options in
-            options.timeToLive = duration(self.remaining) ?? defaults.timeToLive
+            if let remaining = duration(self.remaining) { options.timeToLive = remaining }
             options.staleWhileRevalidate = duration(self.staleWhileRevalidate) ?? defaults.staleWhileRevalidate
             options.staleIfError = duration(self.staleIfError) ?? defaults.staleIfError
             guard options.timeToLive == nil else { return }
             // An entry that never expires is never stale.
-            (options.staleWhileRevalidate, options.staleIfError) = (.zero, .zero)
+            options.staleWhileRevalidate = .zero
+            options.staleIfError = .zero
             options.refreshAhead = .never
         }
     }

@@ -10,7 +10,7 @@ import NIOCore
 ///
 /// The format is the length of a JSON object in four bytes, big-endian, the JSON object with status, headers and times,
 /// and the unchanged body. If the length is zero, the response must not be cached.
-package struct CachedResponseCodec: CacheCodec {
+package struct CachedResponseCodec: CacheCodec, FixedFormatCodec {
     /// The JSON object in front of the body.
     private struct Head: Codable {
         var status: Int

@@ -4,6 +4,7 @@
 public import Holdfast
 public import HoldfastCache
 public import HoldfastCore
+public import HoldfastRuntime
 
 /// Routes by which load balancers and orchestrators check the locks and caches of this process.
 ///

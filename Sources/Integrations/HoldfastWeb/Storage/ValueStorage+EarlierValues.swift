@@ -3,6 +3,7 @@
 #if Hummingbird || Vapor
 import HoldfastCache
 import HoldfastCore
+import HoldfastQuorumTable
 
 /// Values that a program without the table has stored in the tier: Holdfast 0.3, on Redlock also 0.4, or a role that may
 /// not create the table. They can live for ten years.

@@ -3,6 +3,7 @@
 #if Hummingbird || Vapor
 import HoldfastCache
 import HoldfastCore
+import HoldfastQuorumTable
 
 /// The entries of a ``ValueStore``: in a `DurableTable` where there is one, and otherwise in the tier.
 ///

@@ -4,6 +4,7 @@
 import Holdfast
 package import HoldfastCache
 package import HoldfastCore
+import HoldfastRuntime
 
 /// Sessions, responses to idempotency keys and other values in a shared tier, or in its table.
 ///

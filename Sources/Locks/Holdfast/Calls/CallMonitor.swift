@@ -7,6 +7,17 @@ import Synchronization
 ///
 /// It has a ``CallTable`` for each kind of call.
 package final class CallMonitor: Sendable {
+    /// A call in progress that its owner lists itself; times are nanoseconds.
+    package struct OpenCall: Sendable {
+        fileprivate let start: Int64
+        fileprivate let wait: Int64
+
+        package init(start: Int64, wait: Int64) {
+            self.start = start
+            self.wait = wait
+        }
+    }
+
     private struct State {
         var tables: [CallTable] = CallKind.allCases.map(CallTable.init(of:))
         var lastID: UInt64 = 0
@@ -62,6 +73,21 @@ package final class CallMonitor: Sendable {
     package func end(_ kind: CallKind, id: UInt64, as outcome: CallOutcome) -> Bool? {
         let now = self.now()
         return self.state.withLock { $0.tables[kind.rawValue].end(id, as: outcome, at: now) }
+    }
+
+    /// Counts the end of a call that was not opened here, and returns whether it counts as failed.
+    @discardableResult
+    package func count(_ kind: CallKind, begunAt start: Int64, as outcome: CallOutcome) -> Bool {
+        let now = self.now()
+        return self.state.withLock {
+            $0.tables[kind.rawValue].count(CallTable.Call(start: start), as: outcome, at: now)
+        }
+    }
+
+    /// Replaces the open calls of a kind that are not opened here, for the next report.
+    package func setOpenCalls(_ calls: [OpenCall], of kind: CallKind) {
+        let calls = calls.sorted { $0.start < $1.start }.map { CallTable.Call(start: $0.start, wait: $0.wait) }
+        self.state.withLock { $0.tables[kind.rawValue].replaceOpenCalls(with: calls) }
     }
 
     /// Counts an outcome without an open call; it has succeeded unless there is an error.

@@ -43,6 +43,16 @@ struct CallTable: Sendable {
 
     mutating func begin(_ call: Call, as id: UInt64) { self.open[id] = call }
 
+    /// Replaces the open calls by those of a list, the oldest first; a call is recognised by its start.
+    mutating func replaceOpenCalls(with calls: [Call]) {
+        let former = exchange(&self.open, with: [:])
+        var id: UInt64 = 0
+        for call in calls {
+            id = max(id + 1, UInt64(clamping: call.start))
+            self.open[id] = former[id] ?? call
+        }
+    }
+
     /// Ends an open call.
     ///
     /// - Returns: Whether it counts as failed; `nil` if it has ended before.

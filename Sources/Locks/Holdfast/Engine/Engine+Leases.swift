@@ -112,6 +112,8 @@ extension Engine {
         self.remove(core)
         core.endStreams()
         if let turn = lease.turn { await self.end(turn) }
+        // Before the next resumer can name itself.
+        await self.renameHolder(of: grant.key, to: grant.owner.detached)
         await core.claim?.release()
         return grant
     }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastSystem
 import Synchronization
 
 /// Takes up a detached lock.
@@ -15,18 +16,11 @@ extension Engine {
     ///
     /// - Parameters:
     ///   - grant: The grant.
-    ///   - isClaimed: Whether work will run under the lock, so that no other caller may resume it.
+    ///   - takeClaim: Returns the claim that keeps other callers from resuming it; `nil` if no work will run under it.
     /// - Returns: The state of the lock.
     /// - Throws: ``LockError``.
-    func resume(_ grant: Grant, isClaimed: Bool) async throws -> LeaseCore {
-        let request = LockRequest(
-            id: grant.id,
-            resource: grant.resource,
-            mode: grant.mode,
-            owner: grant.owner,
-            lease: grant.lease,
-            contention: .fail
-        )
+    func resume(_ grant: Grant, takeClaim: () async throws -> Lease?) async throws -> LeaseCore {
+        var request = grant.request
         try self.capabilities.check(request)
         guard grant.isAttached != true else {
             throw LockError(
@@ -35,19 +29,38 @@ extension Engine {
             )
         }
         if !self.isRunning { try await self.ensureRunning(for: request.id, until: nil) }
-        try self.admit(request)
+        let claim = try await takeClaim()
+        if claim != nil { request.owner = grant.owner.resumed(in: self.identity) }
+        do { try self.admit(request) } catch {
+            await claim?.release()
+            throw error
+        }
         defer { self.state.withLock { _ = $0.resuming.remove(request.id) } }
-        var claim: Lease?
         do {
-            if isClaimed { claim = try await self.claim(grant) }
             let core = try await self.resumeInStore(grant, as: request, under: claim)
             claim?.core.watch(ClaimWatcher(engine: self, id: grant.id))
             self.observe(.acquired(.init(grant: core.grant, path: .resumed, waited: .zero)))
+            if claim != nil { await self.renameHolder(of: grant.key, to: request.owner) }
             return core
         } catch {
             self.leaveLocalQueue(request.key)
             await claim?.release()
             throw error
+        }
+    }
+
+    /// Tells the store who has a lock now.
+    ///
+    /// After a failure, a resumer learns of a loss only from its next renewal.
+    func renameHolder(of grant: GrantKey, to owner: OwnerID) async {
+        do {
+            try await self.renaming?.renameHolder(of: grant, to: owner)
+        } catch {
+            self.log?.log(
+                "the store still shows the former holder of a lock that was detached or resumed",
+                at: .warning,
+                fields: [LockNames.resource: grant.resource.nameInLogs, LockNames.error: ErrorText.forLog(error)]
+            )
         }
     }
 
@@ -63,7 +76,7 @@ extension Engine {
     }
 
     /// Takes the claim of a grant, and waits until that of a dead resumer has expired.
-    private func claim(_ grant: Grant) async throws -> Lease {
+    func claim(_ grant: Grant) async throws -> Lease {
         // A renewed lock has at least two thirds of its lease left, so it outlasts the claim.
         let lease = max(min(grant.lease / 2, Self.longestClaim), self.capabilities.minimumLease)
         let call = AcquireCall(
@@ -101,13 +114,13 @@ extension Engine {
         var isWanted = false
         switch reply {
         case .renewed(let revokeRequested): isWanted = revokeRequested
-        case .lost: throw LockError(.lost, "the grant of \(grant.resource) is not held any more")
+        case .lost: throw LockError(endOf: grant.resource)
         case .unknown: throw LockError(.storeUnavailable, "the store did not say whether the grant is still held")
         }
         // The mode may have changed after the grant was saved, so the state in the store is used.
         let status = try await self.store.status(of: grant.resource)
         guard let holder = status.holders.first(where: { $0.reference == grant.id.reference }) else {
-            throw LockError(.lost, "the grant of \(grant.resource) is not held any more")
+            throw LockError(endOf: grant.resource)
         }
         var request = request
         request.mode = holder.mode
@@ -124,6 +137,20 @@ extension Engine {
         guard self.adopt(core, isResumed: true) == .adopted else { throw self.stoppedError }
         if isWanted, core.askToRelease() { self.observe(.revokeRequested(core.grant)) }
         return core
+    }
+}
+
+extension Grant {
+    /// The request that the store knows for this grant.
+    var request: LockRequest {
+        LockRequest(
+            id: self.id,
+            resource: self.resource,
+            mode: self.mode,
+            owner: self.owner,
+            lease: self.lease,
+            contention: .fail
+        )
     }
 }
 

@@ -122,6 +122,8 @@ final class Engine: Sendable {
     let store: any LockStore
     /// The store, if it treats records differently from locks.
     let records: (any RecordStore)?
+    /// The store, if it can show that a lock is detached.
+    let renaming: (any HolderRenamingStore)?
     /// The store, if it keeps records of schedules.
     let jobs: (any JobStore)?
     let jobClock = JobClock()
@@ -182,6 +184,7 @@ final class Engine: Sendable {
     ) {
         self.store = (observer?.callObserver).map { MeasuredStore(store, observer: $0) } ?? store
         self.records = store as? any RecordStore
+        self.renaming = store as? any HolderRenamingStore
         self.jobs = store as? any JobStore
         self.transactions = store as? any TransactionalStore
         self.diagnosable = store.capabilities.scope == .network ? store as? any DiagnosableStore : nil

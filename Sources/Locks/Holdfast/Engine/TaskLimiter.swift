@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastCore
 import Synchronization
 
 /// Lets a limited number of tasks work at a time, in the order of their arrival.
 package final class TaskLimiter: Sendable {
     private struct State {
         var free: Int
-        var urgent = WaiterQueue()
-        var others = WaiterQueue()
+        var urgent = WaiterQueue<Wakeup>()
+        var others = WaiterQueue<Wakeup>()
     }
 
     private let state: Mutex<State>
@@ -20,7 +21,7 @@ package final class TaskLimiter: Sendable {
     /// - Throws: The error of the work, or `CancellationError`.
     package func run<Result>(isUrgent: Bool = false, _ work: () async throws -> Result) async throws -> Result {
         let admission = Wakeup()
-        let ticket = self.state.withLock { state -> WaiterQueue.Ticket? in
+        let ticket = self.state.withLock { state -> WaiterQueue<Wakeup>.Ticket? in
             guard state.free > 0 else {
                 return isUrgent ? state.urgent.append(admission) : state.others.append(admission)
             }
@@ -28,8 +29,8 @@ package final class TaskLimiter: Sendable {
             return nil
         }
         if let ticket, await admission.wait() == .cancelled {
-            let hasLeft = self.state.withLock { isUrgent ? $0.urgent.remove(ticket) : $0.others.remove(ticket) }
-            if hasLeft { throw CancellationError() }
+            let left = self.state.withLock { isUrgent ? $0.urgent.remove(ticket) : $0.others.remove(ticket) }
+            if left != nil { throw CancellationError() }
         }
         defer { self.passOn() }
         return try await work()

@@ -42,7 +42,7 @@ package final class GuardedWork: LeaseWatcher {
     ///
     /// - Parameter work: The work.
     /// - Throws: The error of the work.
-    package func run(_ work: @escaping @Sendable () async throws -> Void) async rethrows {
+    package func run(_ work: @Sendable () async throws -> Void) async rethrows {
         try await withUnsafeCurrentTask { task in
             if let task { self.begin(task) }
             do {

@@ -156,8 +156,8 @@ public final class Lease: Sendable {
 
     /// Stops renewing the lock and lets it expire after a delay, even if this process exits earlier.
     ///
-    /// Use it for short jobs that must not start again on a host whose clock is slightly behind. It takes two round
-    /// trips, or three in a store that ties locks to processes. A store that does not answer is asked again until the
+    /// Use it for short jobs that must not start again on a host whose clock is slightly behind. It takes three round
+    /// trips, or four in a store that ties locks to processes. A store that does not answer is asked again until the
     /// lease or the delay ends.
     ///
     /// - Parameter delay: How long the lock stays held from now, at most 24 h.

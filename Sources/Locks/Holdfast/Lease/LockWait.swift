@@ -11,18 +11,15 @@ package enum LockWait: Sendable, Hashable {
     /// Any lock, because the work runs in another process.
     case otherProcess
 
-    /// Is told when a request does not get its lock at once.
-    ///
-    /// A class, because an optimised program of Swift 6.3.1 crashes when it binds a task-local value that is a closure.
-    package final class Observer: Sendable {
-        package let notify: @Sendable (LockWait) -> Void
-
-        /// Creates an observer.
-        package init(_ notify: @escaping @Sendable (LockWait) -> Void) { self.notify = notify }
-    }
-
     /// The observer of the requests of the current task.
-    @TaskLocal package static var observer: Observer?
+    @TaskLocal package static var observer: (any LockWaitObserver)?
+}
+
+/// Is told when a request does not get its lock at once.
+///
+/// An object, because an optimised program of Swift 6.3.1 crashes when it binds a task-local value that is a closure.
+package protocol LockWaitObserver: AnyObject, Sendable {
+    func notify(_ wait: LockWait)
 }
 
 /// The locks that the current task can re-enter.

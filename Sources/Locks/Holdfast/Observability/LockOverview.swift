@@ -102,6 +102,15 @@ package struct LockOverview: Sendable {
         return blockers.sorted { ($1.blocked, $0.resource) < ($0.blocked, $1.resource) }
     }
 
+    /// One of the ``blockers`` for each resource, in their order: a member of a deadlock, or else the oldest holder.
+    package var oldestBlockers: [Blocker] {
+        func rank(_ blocker: Blocker) -> (Int, Duration) {
+            (blocker.isDeadlocked ? 1 : 0, blocker.holder.heldFor ?? .zero)
+        }
+        var chosen = Dictionary(self.blockers.map { ($0.resource, $0) }) { rank($0) >= rank($1) ? $0 : $1 }
+        return self.blockers.compactMap { chosen.removeValue(forKey: $0.resource) }
+    }
+
     /// A resource and those that its holders wait for, directly or through others.
     package func chain(from resource: Resource) -> [ResourceStatus] {
         guard let first = self.statuses[resource] else { return [] }

@@ -65,7 +65,7 @@ extension LockService {
     }
 
     /// Acquires either all locks or none, and does not wait.
-    private func tryAcquireAll(_ resources: [Resource], mode: LockMode, options: LockOptions) async throws
+    func tryAcquireAll(_ resources: [Resource], mode: LockMode, options: LockOptions) async throws
         -> MultiLease?
     {
         let call = AcquireCall(

@@ -41,7 +41,8 @@ struct Polling: Sendable {
     /// - Returns: The answer, or `nil` when the limit was reached.
     /// - Throws: The error of the function, or `CancellationError`.
     func wait<Answer>(_ look: () async throws -> Answer?) async throws -> Answer? {
-        var pause = Self.firstPause
+        let pauses = RetrySchedule(base: Self.firstPause, cap: Self.longestPause)
+        var pause = pauses.base
         var outageBegan: Engine.Instant?
         while true {
             try Task.checkCancellation()
@@ -61,7 +62,7 @@ struct Polling: Sendable {
             } else {
                 try await self.engine.clock.sleep(until: next.clockInstant, tolerance: nil)
             }
-            pause = min(pause * 2, Self.longestPause)
+            pause = pauses.pause(doubling: pause)
         }
     }
 }

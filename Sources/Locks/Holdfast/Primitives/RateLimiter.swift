@@ -73,7 +73,7 @@ public final class RateLimiter: Sendable {
     /// What follows each name in the store, which keeps one time for a name and knows no limits.
     private let suffix: String
     private let state = Mutex(State())
-    private let waitQueues = WaiterQueues()
+    private let waitQueues = KeyedLock<Resource>()
 
     /// Creates a limiter.
     ///
@@ -169,12 +169,12 @@ public final class RateLimiter: Sendable {
         let now = self.engine.now
         let deadline = waitingAtMost.map { now.advanced(by: min($0, Limits.maximumWait)) }
         var request = Request(permits: permits, name: self.name(for: key), deadline: deadline, nextAttempt: now)
-        if !self.waitQueues.exists(for: request.name), let decision = try await self.attempt(&request) {
+        if !self.waitQueues.isLocked(request.name), let decision = try await self.attempt(&request) {
             return decision
         }
-        let ticket = self.waitQueues.enter(request.name)
-        defer { self.waitQueues.leave(request.name, ticket: ticket) }
-        guard try await ticket.waitUntilFirst(until: deadline?.clockInstant, on: self.engine.clock) else {
+        let ticket = self.waitQueues.request([request.name])
+        defer { self.waitQueues.release(ticket) }
+        guard try await self.waitQueues.wait(for: ticket, until: deadline?.clockInstant, on: self.engine.clock) else {
             throw self.timeout(of: request)
         }
         while true {

@@ -9,14 +9,12 @@ package struct LockCommands: Sendable {
     ///
     /// Reading them takes the server about 20 ms.
     private static let maximumWaitsRead = 5000
-    /// The `COUNT` of a `SCAN`, which occupies the server for about half a millisecond.
-    private static let keysPerScan = 500
     /// The number of locks that a survey reads with one command, which occupies the server for 1 to 2 ms.
     static let locksPerSurvey = 32
 
     private let layout: LockKeys.Layout
     private let owners = OwnerText()
-    private var prefix: String { self.layout.prefix }
+    fileprivate var prefix: String { self.layout.prefix }
 
     /// Creates commands for a store.
     ///
@@ -202,6 +200,17 @@ package struct LockCommands: Sendable {
         }
     }
 
+    /// Replaces the description of a holder and the channel of its messages, and returns whether the request holds the lock.
+    package func renameHolder(of grant: GrantKey, to owner: OwnerID, channel: String) -> RedisCommand<Bool> {
+        self.call(LockScripts.rename, for: grant.resource) { encoder in
+            encoder.part(grant.id)
+            encoder.part(owner.line)
+            encoder.part(channel)
+        } read: { answer throws(LockError) in
+            try ScriptReplies.number(answer.reply) == 1
+        }
+    }
+
     /// How a conversion waits for other holders.
     package enum Waiting: String, Sendable {
         /// The conversion does not wait.
@@ -300,34 +309,6 @@ package struct LockCommands: Sendable {
     /// Resources with a record, and the cursor of the next page; 0 on the last one.
     package typealias ScanPage = (found: [Resource], next: UInt64)
 
-    /// Scans the next keys of a server.
-    ///
-    /// - Parameters:
-    ///   - pattern: The pattern of the names.
-    ///   - kind: The keys to look for.
-    ///   - position: The cursor; 0 for the first page.
-    ///   - destination: The node of a cluster.
-    /// - Returns: The command.
-    package func scan(
-        _ pattern: ResourcePattern,
-        for kind: LockKeys.Kind = .record,
-        from position: UInt64,
-        on destination: RedisClient.Destination = .any
-    ) -> RedisCommand<ScanPage> {
-        let prefix = self.prefix
-        let glob = LockKeys.recordGlob(pattern, prefix: prefix, kind: kind)
-        return RedisCommand(destination: destination) { encoder, _ in
-            encoder.command(["SCAN", String(position), "MATCH", glob, "COUNT", String(Self.keysPerScan)])
-        } read: { answer throws(LockError) in
-            let parts = try ScriptReplies.elements(answer.reply, atLeast: 2)
-            guard let next = parts[0].text.flatMap({ UInt64($0) }) else { throw ScriptReplies.unreadable }
-            let found = try ScriptReplies.elements(parts[1]).compactMap { key in
-                key.text.flatMap { LockKeys.resource(ofRecord: $0, prefix: prefix, kind: kind) }
-            }
-            return (found.filter(pattern.matches), next)
-        }
-    }
-
     /// Describes the locks that an owner waits for, and those that their holders wait for.
     package func waits(of owner: OwnerID, for resource: Resource) -> RedisCommand<[ResourceStatus]> {
         let prefix = self.prefix
@@ -408,11 +389,15 @@ extension RedisClient {
         from position: UInt64,
         on destination: Destination = .any
     ) async throws(LockError) -> LockCommands.ScanPage {
+        let glob = LockKeys.recordGlob(pattern, prefix: commands.prefix, kind: kind)
         var position = position
         var found: Set<Resource> = []
         for _ in 0..<Self.scansPerPage {
-            let page = try await self.run(commands.scan(pattern, for: kind, from: position, on: destination))
-            found.formUnion(page.found)
+            let page = try await self.scan(matching: glob, from: position, on: destination)
+            let resources = page.keys.compactMap { key in
+                LockKeys.resource(ofRecord: String(decoding: key, as: UTF8.self), prefix: commands.prefix, kind: kind)
+            }
+            found.formUnion(resources.filter(pattern.matches))
             position = page.next
             if position == 0 || found.count >= Limits.maximumSurveyPage / 2 { break }
         }

@@ -28,6 +28,7 @@ package enum LockScripts {
     package static let withdraw = single(PackageResources.withdraw_lua, arguments: 1)
     package static let renew = single(PackageResources.renew_lua, with: describe, arguments: 4)
     package static let convert = single(PackageResources.convert_lua, arguments: 5)
+    static let rename = single(PackageResources.rename_lua, arguments: 3)
     package static let revoke = single(PackageResources.revoke_lua, arguments: 0)
     package static let force = single(PackageResources.force_release_lua, arguments: 0)
     package static let status = single(PackageResources.status_lua, with: describe, arguments: 0)

@@ -130,12 +130,8 @@ extension RedisLockStore: DiagnosableStore {
 
     private func clockOffset(roundTrip: Duration) async -> Finding {
         do {
-            let parts = try ScriptReplies.elements(try await self.client.run(["TIME"]), atLeast: 2)
-            let own = WallClock.sinceEpoch
-            let seconds = try ScriptReplies.number(parts[0])
-            let micros = try ScriptReplies.number(parts[1])
-            let server = Duration.seconds(seconds) + .microseconds(micros) + roundTrip / 2
-            let offset = server - own
+            let server = Duration.microseconds(try await self.client.run(["TIME"]).clock()) + roundTrip / 2
+            let offset = server - WallClock.sinceEpoch
             let isFar = offset > Self.largestClockOffset || offset < .zero - Self.largestClockOffset
             return Finding(
                 name: "clock of the server",

@@ -76,3 +76,10 @@ extension RedisLockStore {
         )
     }
 }
+
+extension RedisLockStore: HolderRenamingStore {
+    package func renameHolder(of grant: GrantKey, to owner: OwnerID) async throws {
+        let channel = self.knownMaster(of: grant.resource)?.channel ?? self.channel
+        _ = try await self.client.run(self.commands.renameHolder(of: grant, to: owner, channel: channel))
+    }
+}

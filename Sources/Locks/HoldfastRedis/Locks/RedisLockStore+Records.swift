@@ -38,8 +38,8 @@ extension RedisLockStore: RecordStore {
 
 extension RedisLockStore: JobStore {
     package func timeOfDay() async throws -> Duration? {
-        do { return try await self.client.run(["TIME"]).microseconds.map { .microseconds($0) } } catch {
-            // A user who may only look has no right to the command.
+        do { return .microseconds(try await self.client.run(["TIME"]).clock()) } catch {
+            // A user who may only look has no right to the command, and a proxy may answer it itself.
             guard error.code == .storeRefused else { throw error }
             return nil
         }

@@ -253,14 +253,7 @@ final class QuorumNode: Sendable {
         let command = RedisCommand<Duration> { encoder, _ in
             encoder.command(["TIME"])
         } read: { answer throws(LockError) in
-            let parts = try ScriptReplies.elements(answer.reply, atLeast: 2)
-            let seconds = try ScriptReplies.number(parts[0])
-            let micros = try ScriptReplies.number(parts[1])
-            // Other values are no valid time.
-            guard (0...Int64(UInt32.max)).contains(seconds), (0..<1_000_000).contains(micros) else {
-                throw ScriptReplies.unreadable
-            }
-            return .seconds(seconds) + .microseconds(micros)
+            .microseconds(try answer.reply.clock())
         }
         self.run(command, done: done)
     }

@@ -149,3 +149,10 @@ extension RedisQuorumLockStore {
         return try outcome.get()
     }
 }
+
+extension RedisQuorumLockStore: HolderRenamingStore {
+    package func renameHolder(of grant: GrantKey, to owner: OwnerID) async throws {
+        let node = self.nodes[0]
+        _ = try await self.askAll(node.commands.renameHolder(of: grant, to: owner, channel: node.channel)) { _ in true }
+    }
+}

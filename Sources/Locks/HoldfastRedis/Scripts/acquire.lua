@@ -37,7 +37,7 @@ return for_each_lock(function(key, record_key, third_key, ...)
   end
 
   -- Fast path: a plain request for a free lock without a queue.
-  local record = call('GET', record_name)
+  local record = lock and lock.is_unsaved and '' or call('GET', record_name)
   local fields = record and string.find(record, FREE_FIELDS, 3, true)
   local is_free = fields and fields <= AFTER_TOKEN or not record and call('EXISTS', 'hf:{' .. key .. '}:q') == 0
   local FIRST_LOWERCASE = 97
@@ -128,8 +128,7 @@ return for_each_lock(function(key, record_key, third_key, ...)
   end
 
   -- All other cases follow the rules in lock.lua.
-  local lock = open_lock({ key, record_key, third_key }, minimum_token)
-  lock.load(record)
+  local lock = load_lock(key, record_key, third_key, minimum_token, record)
   local was_withdrawn = lock.tombstones_until > lock.ms and redis.pcall('EXISTS', lock.tombstone .. id) == 1
   if was_withdrawn or lock.has_ended(id) then return 0 end
   local request = lock.read_request(id, lease, description, options)
@@ -192,7 +191,7 @@ return for_each_lock(function(key, record_key, third_key, ...)
     lock.grant(id, request, lease, 1)
     local token = lock.token
     if position then lock.grant_next(true) end
-    lock.save()
+    lock.save_with_next(value)
     return token
   end
 

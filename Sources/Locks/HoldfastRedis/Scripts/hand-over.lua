@@ -54,4 +54,5 @@ function lock.add_to_reply(who, number)
   lock.reply[#lock.reply + 1] = who
   lock.reply[#lock.reply + 1] = number
 end
+lock.load(call('GET', lock.record_key))
 return lock.release(id, call('GET', lock.key))

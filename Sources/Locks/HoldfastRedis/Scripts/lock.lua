@@ -192,6 +192,18 @@ local function open_lock(keys, minimum_token)
     end
     lock.has_new_ends, lock.deletes_key = false, false
     call('SET', lock.record_key, lock.write_record(), 'PX', ttl)
+    lock.is_unsaved = false
+  end
+
+  -- Saves the lock, or leaves that to the next call of a batch; value is the result of settle. Readers and permits that
+  -- come and go while nobody waits are saved together, because the key of the lock exists before and after each of them.
+  function lock.save_with_next(value)
+    if lock.is_followed and value == lock.SHARED and lock.family ~= '' and lock.has_queue == 0 and
+      lock.upgrade_since == 0 then
+      lock.is_unsaved = true
+    else
+      lock.save()
+    end
   end
 
   -- Computes the next token.
@@ -502,6 +514,8 @@ local function open_lock(keys, minimum_token)
   -- Removes expired leases and delays, grants the lock if it became free, and returns the current value of the lock's
   -- key.
   function lock.settle(has_changed)
+    -- An earlier call of the batch has done it.
+    if lock.is_unsaved then return lock.SHARED end
     local value = not lock.deletes_key and call('GET', lock.key)
     if lock.family ~= '' then
       local over = lock.find_vanished(value)
@@ -540,10 +554,9 @@ local function open_lock(keys, minimum_token)
     return (lock.id ~= '' and lock.id) or (lock.family ~= '' and lock.SHARED)
   end
 
-  -- Releases the lock; value is that of its key. Returns 1 if the lock was released, 2 if it had been released before,
+  -- Releases a loaded lock; value is that of its key. Returns 1 if the lock was released, 2 if it had been released before,
   -- 0 if it was not held. If hand-over.lua has started a longer reply, the number becomes its first element.
   function lock.release(id, value)
-    lock.load(call('GET', lock.record_key))
     if value == id then
       lock.delete_key()
       lock.remember_end(id)
@@ -567,7 +580,7 @@ local function open_lock(keys, minimum_token)
       lock.settle(true)
       answer = 1
     end
-    lock.save()
+    lock.save_with_next(value)
     if not lock.reply then return answer end
     lock.reply[1] = answer
     return lock.reply

@@ -6,11 +6,11 @@
 --
 -- Returns 1 if the lock was released, 0 if it was not held, 2 if it had been released before.
 return for_each_lock(function(key, record_key, third_key, id, minimum_token)
-  local value = call('GET', key)
+  local value = not (lock and lock.is_unsaved) and call('GET', key)
   local record = value == id and record_key and call('GET', record_key)
   local string, FORM_H = string, 72
   local bar = record and string.byte(record) == FORM_H and string.find(record, '|', ID_SECOND_HALF, true)
-  if not bar then return open_lock({ key, record_key, third_key }, (minimum_token or 0) + 0).release(id, value) end
+  if not bar then return load_lock(key, record_key, third_key, (minimum_token or 0) + 0, record).release(id, value) end
 
   -- Fast path: a plain hold. Start with a command that frees memory. A server without free memory then permits the
   -- others too.

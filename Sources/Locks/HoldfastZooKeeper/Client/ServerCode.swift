@@ -78,6 +78,7 @@ struct ServerCode: RawRepresentable, Sendable, Hashable {
         case .late: "no answer in time"
         case .notConnected: "no connection"
         case .tooManyCalls: "too many unanswered calls"
+        case .quotaExceeded: "the quota of the path is used up; see listquota and setquota in ZooKeeper's shell"
         case .operationTimeout: "the server stopped responding"
         default: unsafe zerror(self.rawValue).map { unsafe String(cString: $0) } ?? "code \(self.rawValue)"
         }

@@ -203,14 +203,14 @@ extension QueueMachine {
 
     /// A pause after a failed call, which gets longer with each failure.
     struct RetryPause: Sendable {
-        private static let (shortest, longest): (Duration, Duration) = (.milliseconds(100), .seconds(5))
+        private static let pauses = RetrySchedule(base: .milliseconds(100), cap: .seconds(5))
 
-        private var duration = Self.shortest
+        private let duration: Duration
         @Moment private(set) var end: Instant
 
         /// Starts the first pause, or the one after a previous pause.
         init(after last: RetryPause?, at now: Instant) {
-            if let last { self.duration = min(last.duration * 2, Self.longest) }
+            self.duration = Self.pauses.pause(doubling: last?.duration)
             self.end = now.advanced(by: self.duration)
         }
     }

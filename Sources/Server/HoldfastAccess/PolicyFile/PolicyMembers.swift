@@ -58,6 +58,9 @@ struct PolicyMembers {
         named name: String,
         _ convert: (String) throws(AccessPolicyError) -> Result
     ) throws(AccessPolicyError) -> Result {
+        if case .null = json.value {
+            throw AccessPolicyError("'\(name)' is null; give it a value, or leave it out", line: json.line)
+        }
         guard case .string(let text) = json.value else {
             throw AccessPolicyError("'\(name)' needs text in quotation marks", line: json.line)
         }
@@ -70,25 +73,25 @@ struct PolicyMembers {
             // A day without a time means its end.
             let full = text.utf8.count == 10 ? text + "T23:59:59Z" : text
             guard let time = Self.time(full) else {
-                throw AccessPolicyError("'\(name)' needs a time, such as 2027-01-31T12:00:00Z or 2027-01-31")
+                throw AccessPolicyError(
+                    "'\(name)' needs a time with its zone, such as 2027-01-31T12:00:00Z, or a day, such as 2027-01-31"
+                )
             }
             return time
         }
     }
 
-    /// Reads a time with its zone; `nil` for one that does not exist, which Foundation reads as a later one.
+    /// Reads a time with its zone, as ISO 8601, SQL and Swift write it.
     private static func time(_ text: String) -> Date? {
-        let local = text.prefix(19)
-        guard let time = try? Date("\(local)Z", strategy: .iso8601), time.formatted(.iso8601) == "\(local)Z" else {
-            return nil
-        }
-        var zone = text.dropFirst(19)
-        if zone.first == "." { zone = zone.dropFirst().drop(while: Self.isDigit) }
-        guard ["Z", "+00:00", "-00:00"].contains(String(zone.map { Self.isDigit($0) ? "0" : $0 })) else { return nil }
-        return try? Date("\(local)\(zone)", strategy: .iso8601)
+        let form =
+            /(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(?:(:\d\d)(?:[.,]\d+)?)? ?(?:Z|UTC|GMT|([+-](?:[01]\d|2[0-3]))(?::?([0-5]\d))?)/
+        guard let (_, day, minute, second, zoneHours, zoneMinutes) = text.wholeMatch(of: form.ignoresCase())?.output
+        else { return nil }
+        let local = "\(day)T\(minute)\(second ?? ":00")"
+        // Foundation reads a time that does not exist as a later one.
+        guard (try? Date("\(local)Z", strategy: .iso8601))?.formatted(.iso8601) == "\(local)Z" else { return nil }
+        return try? Date("\(local)\(zoneHours ?? "+00"):\(zoneMinutes ?? "00")", strategy: .iso8601)
     }
-
-    private static func isDigit(_ character: Character) -> Bool { ("0"..."9").contains(character) }
 
     /// Checks that nothing is left.
     ///

@@ -2,6 +2,7 @@
 
 import HoldfastAudit
 import HoldfastCache
+import HoldfastOperators
 
 extension AuditLog? {
     /// Performs an operation that must not stay unrecorded, and records how it ends.

@@ -3,8 +3,9 @@
 #if Hummingbird
 import HoldfastAccess
 public import HoldfastAudit
-public import HoldfastCache
+import HoldfastCache
 import HoldfastCore
+import HoldfastOperators
 package import HoldfastViews
 import HoldfastSystem
 public import Hummingbird

@@ -9,16 +9,7 @@ import HoldfastSystem
 /// Each function returns `nil` for a member that is missing or null, and throws a ``Problem`` that names the member and
 /// says what it should be.
 struct RequestFields {
-    private struct Name: CodingKey {
-        let stringValue: String
-        var intValue: Int? { nil }
-
-        init(stringValue: String) { self.stringValue = stringValue }
-
-        init?(intValue: Int) { nil }
-    }
-
-    private let container: KeyedDecodingContainer<Name>
+    private let container: KeyedDecodingContainer<AnyCodingKey>
     private let known: Set<String>
 
     /// Reads an object.
@@ -28,7 +19,7 @@ struct RequestFields {
     ///   - known: The names of its members; others are an error, because a misspelled member would have no effect.
     /// - Throws: ``Problem``.
     init(from decoder: any Decoder, known: Set<String>) throws {
-        guard let container = try? decoder.container(keyedBy: Name.self) else {
+        guard let container = try? decoder.container(keyedBy: AnyCodingKey.self) else {
             throw Problem.invalid("the request must be a JSON object")
         }
         self.container = container
@@ -40,7 +31,7 @@ struct RequestFields {
     }
 
     private func value<Value: Decodable>(_ name: String, as type: Value.Type, expected: String) throws -> Value? {
-        do { return try self.container.decodeIfPresent(type, forKey: Name(stringValue: name)) } catch {
+        do { return try self.container.decodeIfPresent(type, forKey: AnyCodingKey(stringValue: name)) } catch {
             throw Problem.invalid("\(name) must be \(expected)")
         }
     }
@@ -73,14 +64,15 @@ struct RequestFields {
 
     /// Reads a list of objects.
     func list<Element: Decodable>(_ name: String, of type: Element.Type) throws -> [Element]? {
-        do { return try self.container.decodeIfPresent([Element].self, forKey: Name(stringValue: name)) } catch {
+        do { return try self.container.decodeIfPresent([Element].self, forKey: AnyCodingKey(stringValue: name)) } catch
+        {
             throw error as? Problem ?? Problem.invalid("\(name) must be a list of objects")
         }
     }
 
     /// Reads a duration: a number of seconds, or a string such as `30s`.
     func duration(_ name: String) throws -> Duration? {
-        let key = Name(stringValue: name)
+        let key = AnyCodingKey(stringValue: name)
         if let seconds = try? self.container.decodeIfPresent(Double.self, forKey: key) {
             guard seconds >= 0, seconds <= Limits.maximumWait.inSeconds else {
                 throw Problem.invalid("\(name) must be a number of seconds from 0")

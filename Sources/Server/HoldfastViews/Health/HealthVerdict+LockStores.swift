@@ -8,7 +8,9 @@ extension HealthVerdict {
     mutating func judgeLockStores(of processes: [ProcessReport]) {
         var users: [LockStoreIdentity: [ProcessReport]] = [:]
         for process in processes {
-            if let store = process.lockStore { users[store, default: []].append(process) }
+            guard var store = process.lockStore else { continue }
+            store.period = nil
+            users[store, default: []].append(process)
         }
         // A process with several services has a report for each.
         let services = Dictionary(grouping: processes, by: \.name)
@@ -17,7 +19,11 @@ extension HealthVerdict {
                 $0.id != process.id && $0.lockStore?.differs(from: store) == false
             }
         }
-        let stores = users.sorted { $0.value[0].name < $1.value[0].name }
+        let stores = users.sorted { $0.value[0].name < $1.value[0].name }.map { store, processes in
+            var latest = store
+            latest.period = processes.compactMap { $0.lockStore?.period }.max { $0.end < $1.end }
+            return (key: latest, value: processes)
+        }
         var found: [HealthProblem] = []
         for (index, one) in stores.enumerated() {
             for other in stores[(index + 1)...] where one.key.differs(from: other.key) {

@@ -51,7 +51,7 @@ package struct HealthVerdict: Sendable {
     package var textIfWell: String { "all is well\(self.processCount == 0 ? " in the store" : ""). \(self.basis)" }
 
     /// What the verdict rests on and what it cannot see, as a sentence.
-    private var basis: String {
+    package var basis: String {
         guard self.processCount > 0 else {
             return "No process reports through a shared tier, so calls that fail or hang, and crashes, are not seen"
         }
@@ -164,7 +164,10 @@ package struct HealthVerdict: Sendable {
         switch part {
         case .pending:
             return self.add(.checking, of: subject, saying: "\(name): no answer yet", next: "wait a few seconds")
-        case .failed(let reason), .refused(let reason): text = "cannot be checked: \(reason)"
+        case .refused(let reason):
+            let next = "remove that cause; if it names none, check the rights of the user in the URL"
+            return self.add(.unchecked, of: subject, saying: "\(name) cannot be checked: \(reason)", next: next)
+        case .failed(let reason): text = "cannot be checked: \(reason)"
         case .seen(_, let coverage) where coverage.kind != .complete: text = "could be checked only in part"
         case .seen(_, let coverage) where coverage.age > validity:
             text = "could not be checked for \(DurationText.short(coverage.age))"

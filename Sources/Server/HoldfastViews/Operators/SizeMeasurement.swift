@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastOperators
 import HoldfastSystem
 
 /// Finds out what fills a cache on one server, within limits.

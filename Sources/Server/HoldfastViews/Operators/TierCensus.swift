@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCache
+import HoldfastQuorumTable
 
 /// A count of the keys in all servers of a tier, page by page.
 package struct TierCensus: Sendable {

@@ -3,6 +3,7 @@
 import Holdfast
 package import HoldfastCache
 import HoldfastCore
+package import HoldfastOperators
 package import HoldfastSystem
 import Synchronization
 

@@ -3,6 +3,7 @@
 package import Holdfast
 package import HoldfastCache
 package import HoldfastCore
+package import HoldfastOperators
 import Synchronization
 
 /// Does the work of a `CacheOperator`, for the page, `holdfast top` and `holdfast cache`.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastCache
+import HoldfastCache
+package import HoldfastOperators
 package import HoldfastSystem
 
 /// Frees the entries of a cache after an invalidation of all, a page of keys at a time.

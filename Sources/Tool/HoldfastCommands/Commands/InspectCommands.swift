@@ -31,7 +31,7 @@ package struct ShowCommand: AsyncParsableCommand {
         guard self.output.format == .table else { return try Output.line(StatusView.json(status).text) }
         if status.isFree {
             try Output.noteOnTerminal("looked in \(self.storage.name())")
-            return try Output.line("'\(TerminalText.escaped(self.name))' is free")
+            return try Output.line(WhyView.absence(of: resource))
         }
         let style = TerminalStyle.forOutput()
         for line in StatusView.holders([status]).lines(style: style) { try Output.line(line) }
@@ -172,7 +172,8 @@ package struct RevokeCommand: AsyncParsableCommand {
             let name = holder.owner?.description ?? holder.name
             try Output.line("\(force ? "took" : "asked") \(TerminalText.escaped(name))")
             if force, holder.owner != nil, let note = holder.note { Output.note(TerminalText.escaped(note)) }
-            guard !force, let owner = holder.owner, LocalProcess.hasEnded(owner.process) else { continue }
+            guard !force, let process = holder.owner?.process, process.isDetached || LocalProcess.hasEnded(process)
+            else { continue }
             let end = holder.remaining.map { " in \(DurationText.short($0))" } ?? " with its lease"
             Output.note(
                 WhyView.purpose(of: holder, on: resource, hasEnded: true)

@@ -34,7 +34,7 @@ final class OuterRun: Sendable {
         var killAt: Int64?
         if let connection = self.connection {
             killAt = await connection.numbers.first { _ in true }
-        } else if let process = holder.owner?.process, !LocalProcess.hasEnded(process) {
+        } else if let process = holder.owner?.process, !process.isDetached, !LocalProcess.hasEnded(process) {
             killAt = try await self.poll(service)
             // A process closes its socket just before it ends.
             if LocalProcess.hasEnded(process) { killAt = nil }

@@ -2,9 +2,10 @@
 
 package import ArgumentParser
 import Holdfast
-package import HoldfastCache
+import HoldfastCache
 import HoldfastConsole
 import HoldfastKit
+package import HoldfastOperators
 import HoldfastSystem
 import HoldfastViews
 

@@ -62,9 +62,11 @@ package struct GrantSource: ParsableArguments {
         do {
             return try JSONDecoder().decode(SavedGrant.self, from: Data(text.utf8))
         } catch {
+            let fault = JSONCheck.fault(in: Array(text.utf8)).map { "it is \($0.verdict), \($0)" }
+            let cause = text.allSatisfy(\.isWhitespace) ? "it is empty" : fault ?? "a member is missing or was changed"
             throw CommandFailure(
                 ExitStatus.configuration,
-                message: "the grant is not valid; use the complete output of `holdfast acquire`"
+                message: "the grant is not valid: \(cause); use the complete output of `holdfast acquire`"
             )
         }
     }

@@ -2,6 +2,8 @@
 
 import HoldfastCache
 import HoldfastCore
+import HoldfastOperators
+import HoldfastQuorumTable
 import HoldfastRedis
 import HoldfastRedisCache
 package import HoldfastStoreCommands
@@ -29,12 +31,10 @@ extension StoreOptions {
                 notes += await QuorumTable.diagnose(shards)
             }
             found = try await doctor.checkLocks(in: store, caches: caches, after: own, adding: notes)
-            // The processes still report to a second store while the first one is down.
-            if second != nil, !found.findings.contains(where: { $0.name == "health" }) {
-                found.findings = await doctor.judge(locks: nil, caches: caches, after: found.findings).findings
-            }
+            if second != nil { found = await doctor.judge(caches: caches, during: found) }
         } else {
             found = await doctor.judge(locks: nil, caches: caches, after: own)
+            if second == nil { found.outage = own.first { $0.severity == .problem } }
         }
         if let missingFile, StoreFactory.missingFile(of: url) == nil {
             let (value, advice) = ("\(missingFile) was made just now", "check the path if locks should be in it")

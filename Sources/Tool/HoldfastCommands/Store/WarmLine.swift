@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastCache
+package import HoldfastOperators
 import HoldfastSystem
+import HoldfastTiers
 
 /// A line of the input of `holdfast cache warm`: `{"key":…,"value":…,"ttl":"5m","tags":[…]}`.
 package enum WarmLine {
@@ -27,7 +28,7 @@ package enum WarmLine {
     package static func draft(
         _ line: [UInt8],
         in namespace: String,
-        encode: ([UInt8]) throws(CacheError) -> [UInt8] = { $0 }
+        encode: ([UInt8]) throws -> [UInt8] = { $0 }
     ) throws(Problem) -> TierEditor.Draft {
         // Joined files can have a byte order mark in the middle.
         let line = JSONCheck.hasMark(line) ? Array(line.dropFirst(3)) : line
@@ -46,8 +47,8 @@ package enum WarmLine {
             guard names.insert(name).inserted else { throw Problem(description: "a member appears twice") }
             switch name {
             case "key":
-                key = member.string
-                if key == nil { throw Problem(description: "its key is not a string") }
+                key = Self.name(member)
+                if key == nil { throw Problem(description: "its key is not a string or a whole number such as 42") }
             case "value": value = member
             case "ttl": draft.timeToLive = try Self.duration(member)
             case "tags": draft.tags = try Self.tags(member)
@@ -57,25 +58,35 @@ package enum WarmLine {
         }
         guard let key else { throw Problem(description: "it has no key") }
         guard let value else { throw Problem(description: "it has no value") }
-        do throws(CacheError) {
+        do {
             (draft.key, draft.value) = (UnicodeNormalization.nfc(key), try encode(value.bytes))
             try draft.validate(in: namespace)
         } catch {
-            throw Problem(description: error.message)
+            throw Problem(description: (error as? CacheError)?.message ?? "\(error)")
         }
         return draft
     }
 
+    /// Reads a string, or a whole number as a cache spells it; `42.0` can be a number that has lost digits.
+    private static func name(_ member: JSONText) -> String? {
+        if let text = member.string { return text }
+        let digits = member.bytes.drop { $0 == UInt8(ascii: "-") }
+        return digits.allSatisfy { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) } ? member.line : nil
+    }
+
     private static func duration(_ member: JSONText) throws(Problem) -> Duration? {
         if member.line == "null" { return nil }
-        guard let text = member.string, let duration = try? DurationText.parse(text) else {
-            throw Problem(description: #"its ttl is not a duration such as "5m""#)
+        guard let duration = try? DurationText.parse(member.string ?? member.line) else {
+            throw Problem(description: #"its ttl is not a duration such as "5m", or a number of seconds"#)
         }
         return duration
     }
 
     private static func tags(_ member: JSONText) throws(Problem) -> [String] {
-        guard let tags = member.strings else { throw Problem(description: "its tags are not a list of strings") }
+        if member.line == "null" { return [] }
+        guard let elements = member.elements, case let tags = elements.compactMap(Self.name),
+            tags.count == elements.count
+        else { throw Problem(description: "its tags are not a list of strings or whole numbers") }
         return tags
     }
 }

@@ -153,7 +153,6 @@ package struct TopPage: Sendable {
 
     /// A lock: its state, why it is not free, and the changes that were seen.
     private func lock(_ resource: Resource, of state: TopState, columns: Int) -> [String] {
-        let name = TerminalText.escaped(resource.name)
         var lines = [""]
         if let overview = state.overview, let status = overview.statuses[resource] {
             // The explanation has the name in full, and the optional columns.
@@ -168,7 +167,7 @@ package struct TopPage: Sendable {
             let why = WhyView(resource, statuses: overview.chain(from: resource)).lines
             lines += why.flatMap { Self.wrapped($0, columns: columns) } + [""]
         } else {
-            lines += Self.wrapped("'\(name)' is free", columns: columns) + [""]
+            lines += Self.wrapped(WhyView.absence(of: resource), columns: columns) + [""]
         }
         let changes = state.history.changes(of: resource)
         lines.append(changes.isEmpty ? "no changes since this program started" : "changes, the last one first:")

@@ -5,6 +5,7 @@ package import HoldfastCache
 import HoldfastCodec
 import HoldfastCompression
 import HoldfastConsole
+import HoldfastOperators
 package import HoldfastSystem
 package import HoldfastViews
 

@@ -6,6 +6,7 @@ import HoldfastAccess
 package import HoldfastAudit
 import HoldfastCache
 import HoldfastCore
+import HoldfastOperators
 import HoldfastSystem
 import HoldfastTerminal
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
+public import HoldfastTiers
 
 /// A JSON codec that checks values with a JSON Schema, for caches that other programs write to as well.
 ///

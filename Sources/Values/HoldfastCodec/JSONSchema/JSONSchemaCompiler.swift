@@ -29,6 +29,7 @@ struct JSONSchemaCompiler {
     static let maximumChain = 200
 
     let view: JSONView
+    private let errors: JSONSchemaErrors
     var rules: [JSONSchemaRules] = []
     var resources: [Resource] = []
     var resourcesByURI: [String: Int] = [:]
@@ -54,13 +55,17 @@ struct JSONSchemaCompiler {
     /// - Throws: ``JSONSchemaError``.
     static func compile(_ bytes: [UInt8], nesting: Int) throws -> JSONSchemaProgram {
         let document: JSONDocument
+        let rules = JSONRules(maximumDepth: nesting)
         do {
-            document = try JSONDocument(bytes, rules: JSONRules(maximumDepth: nesting))
+            document = try JSONDocument(bytes, rules: rules)
         } catch {
-            throw JSONSchemaError(pointer: "", message: "the schema is not JSON: \(error.message)")
+            throw JSONSchemaError(
+                pointer: "",
+                message: "the schema is not JSON: \(JSONCheck.fault(for: error, in: bytes))"
+            )
         }
         let compiler = try document.withView { view in
-            var compiler = JSONSchemaCompiler(view: view)
+            var compiler = JSONSchemaCompiler(view: view, errors: JSONSchemaErrors(bytes: bytes, rules: rules))
             compiler.resources.append(Resource(base: "", entry: 0))
             _ = try compiler.schema(at: 0, resource: 0)
             try compiler.resolveReferences()
@@ -70,11 +75,14 @@ struct JSONSchemaCompiler {
         return JSONSchemaProgram(document: document, rules: compiler.rules, depth: compiler.depth, size: bytes.count)
     }
 
-    private init(view: JSONView) { self.view = view }
+    private init(view: JSONView, errors: JSONSchemaErrors) {
+        self.view = view
+        self.errors = errors
+    }
 
     /// An error about a part of the schema.
     func error(at entry: Int, _ message: String) -> JSONSchemaError {
-        JSONSchemaError(pointer: self.view.pointer(to: entry), message: message)
+        self.errors.error(message, at: entry, in: self.view)
     }
 
     /// The number of the schema at an entry, which is compiled if that has not been done.
@@ -93,7 +101,7 @@ struct JSONSchemaCompiler {
         case .yes: break
         case .no: self.rules[schema].isNever = true
         case .object:
-            var keywords = try JSONSchemaKeywords(at: entry, in: self.view)
+            var keywords = try JSONSchemaKeywords(at: entry, in: self.view, errors: self.errors)
             keywords.resource = try self.identify(keywords, schema: schema, resource: resource)
             rules.resource = keywords.resource
             self.rules[schema].resource = keywords.resource

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastSystem
+
 /// Why a string cannot be used as a schema.
 public struct JSONSchemaError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The JSON Pointer of the part of the schema that is wrong; empty for the whole schema.
@@ -20,6 +22,22 @@ public struct JSONSchemaError: Error, Hashable, Sendable, CustomStringConvertibl
 
     /// The pointer and the message.
     public var description: String { self.pointer.isEmpty ? self.message : "\(self.pointer): \(self.message)" }
+}
+
+/// Locates the errors of one schema.
+struct JSONSchemaErrors {
+    let bytes: [UInt8]
+    let rules: JSONRules
+
+    /// Returns an error with the pointer and the line of an entry.
+    func error(_ message: String, at entry: Int, in view: JSONView) -> JSONSchemaError {
+        // Only an error needs the positions, so the schema is read again.
+        var rules = self.rules
+        rules.recordsRanges = true
+        let start = (try? JSONDocument(self.bytes, rules: rules))?.ranges[entry].lowerBound ?? 0
+        let line = self.bytes[..<start].count { $0 == UInt8(ascii: "\n") } + 1
+        return JSONSchemaError(pointer: view.pointer(to: entry), message: "\(message) (line \(line))")
+    }
 }
 
 /// Why a document does not match a schema.

@@ -5,14 +5,16 @@ import HoldfastSystem
 /// The keywords of one schema object, with checks of their values.
 struct JSONSchemaKeywords {
     private let view: JSONView
+    private let errors: JSONSchemaErrors
     private let entry: Int
     /// The entries of the values.
     private var values: [String: Int] = [:]
     /// The resource that the schema belongs to.
     var resource = 0
 
-    init(at entry: Int, in view: JSONView) throws {
+    init(at entry: Int, in view: JSONView, errors: JSONSchemaErrors) throws {
         self.view = view
+        self.errors = errors
         self.entry = entry
         for name in view.children(of: entry) {
             guard self.values.updateValue(name + 1, forKey: view.string(at: name)) == nil else {
@@ -25,7 +27,7 @@ struct JSONSchemaKeywords {
     subscript(name: String) -> Int? { self.values[name] }
 
     private func error(at entry: Int, _ message: String) -> JSONSchemaError {
-        JSONSchemaError(pointer: self.view.pointer(to: entry), message: message)
+        self.errors.error(message, at: entry, in: self.view)
     }
 
     /// The value of a keyword, which must be of one kind.

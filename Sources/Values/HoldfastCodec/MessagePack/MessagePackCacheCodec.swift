@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
+public import HoldfastTiers
 
 /// A codec that stores values as MessagePack, which is smaller and faster than JSON.
 ///

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastSystem
+
 /// What a value decodes itself from.
 struct MessagePackValueDecoder: Decoder {
     let document: MessagePackDocument
@@ -64,7 +66,7 @@ struct MessagePackKeyedDecodingContainer<Key: CodingKey>: KeyedDecodingContainer
         try self.decoder(forKey: key).unkeyedContainer()
     }
 
-    func superDecoder() throws -> any Decoder { try self.decoder(forKey: MessagePackKey.superclass) }
+    func superDecoder() throws -> any Decoder { try self.decoder(forKey: AnyCodingKey.superclass) }
     func superDecoder(forKey key: Key) throws -> any Decoder { try self.decoder(forKey: key) }
 
     private func decoder(forKey key: some CodingKey) throws -> MessagePackValueDecoder {
@@ -175,7 +177,7 @@ struct MessagePackUnkeyedDecodingContainer: UnkeyedDecodingContainer {
 
     @inline(never)
     private func noElement(_ type: Any.Type) -> DecodingError {
-        let path = self.codingPath + [MessagePackKey(index: self.currentIndex)]
+        let path = self.codingPath + [AnyCodingKey(index: self.currentIndex)]
         let reason = "The array has only \(self.array.count) elements."
         return .valueNotFound(type, DecodingError.Context(codingPath: path, debugDescription: reason))
     }

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastSystem
+
 /// The kind, size and offset of a value, read from its first bytes.
 struct MessagePackHeader {
     enum Kind: UInt8 {
@@ -255,7 +257,7 @@ final class MessagePackDocument {
             let container = self.containers[Int(position.container)]
             let isMap = self.header(at: position).kind == .map
             var (child, index) = (self.content(of: position), 0)
-            var key: any CodingKey = MessagePackKey(index: 0)
+            var key: any CodingKey = AnyCodingKey(index: 0)
             while index < Int(container.count) {
                 if isMap {
                     let name = child
@@ -263,7 +265,7 @@ final class MessagePackDocument {
                     child = end
                     key = self.key(at: name)
                 } else {
-                    key = MessagePackKey(index: index)
+                    key = AnyCodingKey(index: index)
                 }
                 guard let end = self.end(of: child, before: offset) else { break }
                 child = end
@@ -290,15 +292,15 @@ final class MessagePackDocument {
     }
 
     /// The key of a map as far as a `CodingKey` can express it.
-    func key(at position: Position) -> MessagePackKey {
+    func key(at position: Position) -> AnyCodingKey {
         let header = self.header(at: position)
         if header.kind == .text {
-            return MessagePackKey(stringValue: String(decoding: self.content(of: header, at: position), as: UTF8.self))
+            return AnyCodingKey(stringValue: String(decoding: self.content(of: header, at: position), as: UTF8.self))
         }
         if header.kind == .integer, let integer = self.integer(at: position, as: Int.self) {
-            return MessagePackKey(intValue: integer)
+            return AnyCodingKey(intValue: integer)
         }
-        return MessagePackKey(stringValue: "(\(header.kind.words))")
+        return AnyCodingKey(stringValue: "(\(header.kind.words))")
     }
 
     /// An error for bytes that are not what MessagePack or the type of the value allow.

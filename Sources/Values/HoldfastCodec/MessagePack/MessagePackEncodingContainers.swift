@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import HoldfastCache
+internal import HoldfastSystem
+internal import HoldfastTiers
 
 /// A value that is being encoded, and the output that it is written to.
 struct MessagePackLevel {
@@ -146,7 +147,7 @@ struct MessagePackKeyedEncodingContainer<Key: CodingKey>: NilWritingContainer {
     }
 
     func superEncoder() -> any Encoder {
-        MessagePackValueEncoder(level: self.level.nested { self.level.output.write(key: MessagePackKey.superclass) })
+        MessagePackValueEncoder(level: self.level.nested { self.level.output.write(key: AnyCodingKey.superclass) })
     }
     func superEncoder(forKey key: Key) -> any Encoder {
         MessagePackValueEncoder(level: self.level.nested { self.level.output.write(key: key) })

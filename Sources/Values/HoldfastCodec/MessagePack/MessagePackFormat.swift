@@ -34,31 +34,6 @@ enum MessagePackFormat {
     static let timestampType: UInt8 = 0xff
 }
 
-/// A key of a map that no type of the program has named.
-struct MessagePackKey: CodingKey {
-    let stringValue: String
-    let intValue: Int?
-
-    init(stringValue: String) {
-        self.stringValue = stringValue
-        self.intValue = nil
-    }
-
-    init(intValue: Int) {
-        self.stringValue = "\(intValue)"
-        self.intValue = intValue
-    }
-
-    /// The position in an array, written as `JSONEncoder` writes it.
-    init(index: Int) {
-        self.stringValue = "Index \(index)"
-        self.intValue = index
-    }
-
-    /// The key of what a class encodes for its superclass.
-    static let superclass = MessagePackKey(stringValue: "super")
-}
-
 /// What maps are sorted and searched by: the first eight bytes of a key, its length, and for ties the key itself.
 struct MessagePackKeyOrder {
     /// The first bytes in network order, filled up with zeros, or the integer with its sign bit inverted.

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastSystem
+
 /// The index of a map's keys.
 ///
 /// Programs mostly ask for the keys in the order in which they were written. So a search starts behind the entry that
@@ -53,7 +55,7 @@ final class MessagePackMap {
     }
 
     /// The keys that a program can name.
-    var keys: some Sequence<MessagePackKey> { self.entries.lazy.map { self.document.key(at: $0.key) } }
+    var keys: some Sequence<AnyCodingKey> { self.entries.lazy.map { self.document.key(at: $0.key) } }
 
     /// Finds the value of a key.
     @inline(__always)

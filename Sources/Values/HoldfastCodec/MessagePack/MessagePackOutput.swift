@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import HoldfastCache
+internal import HoldfastSystem
+internal import HoldfastTiers
 
 /// What an encoder has written, and the values that it is still writing.
 ///
@@ -360,12 +361,12 @@ final class MessagePackOutput {
     fileprivate func element(at depth: Int, key: Int, index: Int) -> [any CodingKey] {
         let level = self.levels[depth]
         switch level.kind {
-        case .array: return [MessagePackKey(index: index)]
+        case .array: return [AnyCodingKey(index: index)]
         case .map where key >= level.firstKey:
             let (order, start) = (self.keys[key].order, self.keys[key].start)
-            if order.length < 0 { return [MessagePackKey(intValue: Int(truncatingIfNeeded: order.integer))] }
+            if order.length < 0 { return [AnyCodingKey(intValue: Int(truncatingIfNeeded: order.integer))] }
             return [
-                MessagePackKey(stringValue: String(decoding: self.text(at: start, length: order.length), as: UTF8.self))
+                AnyCodingKey(stringValue: String(decoding: self.text(at: start, length: order.length), as: UTF8.self))
             ]
         default: return []
         }

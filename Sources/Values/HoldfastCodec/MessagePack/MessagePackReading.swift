@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import HoldfastCache
 import HoldfastSystem
+internal import HoldfastTiers
 
 /// Returns a value as the type that it has, where only the caller knows that both are the same type.
 @inline(__always)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import HoldfastCache
 internal import HoldfastSystem
+internal import HoldfastTiers
 
 extension MessagePackOutput {
     func writeNil() { self.bytes.write(byte: MessagePackFormat.null) }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastCache
+package import HoldfastTiers
 import Synchronization
 
 /// Decides whether the properties that are `nil` become `None` in the value that is being encoded.

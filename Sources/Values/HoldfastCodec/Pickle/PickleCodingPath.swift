@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastSystem
+
 /// Where an encoder or decoder is in a value.
 ///
 /// The keys are only collected for an error.
@@ -29,24 +31,7 @@ indirect enum PickleCodingPath {
     func appending(_ key: any CodingKey) -> Self { .inner(key, parent: self, depth: self.depth + 1) }
 
     /// The path of an element.
-    func appending(index: Int) -> Self { self.appending(PickleCodingKey(index: index)) }
-}
-
-/// The key of an element, or of the value of a superclass.
-struct PickleCodingKey: CodingKey {
-    /// The key for the value of a superclass.
-    static let superclass = Self(name: "super")
-
-    let stringValue: String
-    let intValue: Int?
-
-    init(name: String) { (self.stringValue, self.intValue) = (name, nil) }
-
-    init(index: Int) { (self.stringValue, self.intValue) = ("\(index)", index) }
-
-    init?(stringValue: String) { self.init(name: stringValue) }
-
-    init?(intValue: Int) { self.init(index: intValue) }
+    func appending(index: Int) -> Self { self.appending(AnyCodingKey(intValue: index)) }
 }
 
 /// Which keys a dictionary of Python has.

@@ -268,7 +268,7 @@ extension PickleValueDecoder {
         }
 
         func superDecoder() throws -> any Decoder {
-            let key = PickleCodingKey.superclass
+            let key = AnyCodingKey.superclass
             return self.decoder.inner(self.find(key) ?? .none, at: self.decoder.path.appending(key))
         }
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import HoldfastCache
 internal import HoldfastSystem
+internal import HoldfastTiers
 
 /// Encodes Swift values as pickles that Python programs load.
 ///
@@ -290,7 +290,7 @@ extension PickleValueEncoder {
             self.addNode(for: key).unkeyedContainer()
         }
 
-        mutating func superEncoder() -> any Encoder { self.addNode(for: PickleCodingKey.superclass) }
+        mutating func superEncoder() -> any Encoder { self.addNode(for: AnyCodingKey.superclass) }
 
         mutating func superEncoder(forKey key: Key) -> any Encoder { self.addNode(for: key) }
     }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import HoldfastCache
 import HoldfastSystem
+internal import HoldfastTiers
 
 /// JSON as Python's `json` module reads and writes it: integers have any size, and `1.0` is not `1`.
 package enum PythonJSON {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import HoldfastCache
+internal import HoldfastTiers
 
 // `Codable` makes a list of a dictionary whose keys are no strings or `Int`. Python's JSON and MessagePack expect a map with
 // strings as keys: `7`, `true`, or the string of a UUID.

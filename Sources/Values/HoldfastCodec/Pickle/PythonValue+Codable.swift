@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-internal import HoldfastCache
 import HoldfastSystem
+internal import HoldfastTiers
 
 extension PythonValue: Codable {
     /// Decodes any value, also from other formats such as JSON.

@@ -2,6 +2,7 @@
 
 #if Zstd
 public import HoldfastCache
+import HoldfastOperators
 import Synchronization
 
 /// Compresses with zstd and a dictionary that is trained on the cache's own values and kept in its tier.

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 public import HoldfastCodec
 public import HoldfastCompression
+import HoldfastTiers
 
 /// What the values of a partner look like on the server.
 public struct PythonValueRule: Sendable {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastCore
 import HoldfastRedisCache
+import HoldfastTiers
 
 extension LockError {
     /// The error for callers of the cache.

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastCore
 import HoldfastRedisCache
 import HoldfastRedisClient
+import HoldfastTiers
 
 /// A write of a shared cache, taken apart into the plain value for the partner and the note for Holdfast.
 struct PlainWrite: Sendable {

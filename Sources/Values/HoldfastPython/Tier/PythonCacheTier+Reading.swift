@@ -1,14 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
 import HoldfastCore
 import HoldfastRedisClient
+public import HoldfastTiers
 
 /// Reading, listing and deleting entries.
 extension PythonCacheTier {
-    /// The `COUNT` of a `SCAN`, which occupies the server for about half a millisecond.
-    private static let keysPerScan = 1000
-
     /// Reads entries and generations; see `CacheTier/read(_:in:)`.
     ///
     /// Takes one round trip, and another one for values that the partner has changed since the last read. A value that the
@@ -50,15 +47,13 @@ extension PythonCacheTier {
                 + valueKeys.map { ["PTTL", $0] } + valueKeys.map { Self.get($0) },
             isConfirmed: purpose == .confirmation
         )
-        guard replies.count == 2 + 3 * keys.count, let time = replies[1].elements, time.count == 2,
-            let seconds = time[0].text.flatMap({ Int64($0) }), let rest = time[1].text.flatMap({ Int64($0) }),
-            seconds < 1 << 40
-        else { throw .unreadableReply }
+        guard replies.count == 2 + 3 * keys.count else { throw .unreadableReply }
+        let now = Int64(try replies[1].clock())
         let generations = try Self.generations(replies[0])
         var known = keys.indices.map { index in
             let (note, ttl) = (replies[2 + index], replies[2 + keys.count + index])
             let value = replies[2 + 2 * keys.count + index]
-            return Self.entry(note: note, ttl: ttl, value: value, now: seconds * 1_000_000 + rest)
+            return Self.entry(note: note, ttl: ttl, value: value, now: now)
         }
         let reservation = purpose.reservation
         let unknown = known.indices.filter { index in
@@ -195,21 +190,15 @@ extension PythonCacheTier {
             throw CacheError(.invalidArgument, "the cursor is not a position in the list of keys of the python tier")
         }
         return try await withCacheErrors { () async throws(LockError) in
-            try await self.scan(from: cursor ?? "0", prefix: prefix, in: namespace)
+            try await self.scan(from: cursor.flatMap { UInt64($0) } ?? 0, prefix: prefix, in: namespace)
         }
     }
 
-    private func scan(from cursor: String, prefix: String, in namespace: String) async throws(LockError) -> TierKeyPage
+    private func scan(from cursor: UInt64, prefix: String, in namespace: String) async throws(LockError) -> TierKeyPage
     {
         let names = self.keys(namespace)
-        let reply = try await self.client.run(
-            ["SCAN", cursor, "MATCH", names.glob(prefix), "COUNT", String(Self.keysPerScan)]
-        )
-        guard let parts = reply.elements, parts.count == 2, let next = parts[0].text, let found = parts[1].elements
-        else {
-            throw .unreadableReply
-        }
-        var keys = found.compactMap { $0.text.flatMap(names.key) }
+        let (found, next) = try await self.client.scan(matching: names.glob(prefix), from: cursor)
+        var keys = found.compactMap { names.key(from: String(decoding: $0, as: UTF8.self)) }
         if names.start.isEmpty, !keys.isEmpty {
             // Without a common start, only its note tells a key of the cache from the other keys of the database.
             guard let notes = try await self.client.run(["MGET"] + keys.map(names.note)).elements else {
@@ -217,7 +206,7 @@ extension PythonCacheTier {
             }
             keys = zip(keys, notes).filter { $1 != .null }.map(\.0)
         }
-        return TierKeyPage(keys: keys, next: next == "0" ? nil : next)
+        return TierKeyPage(keys: keys, next: next == 0 ? nil : String(next))
     }
 
     /// Deletes invalidated entries, so that the partner does not read them.
@@ -225,10 +214,10 @@ extension PythonCacheTier {
         let names = self.keys(namespace)
         var prefix = ""
         if case .prefix(let start) = scope { prefix = start }
-        var cursor: String? = "0"
+        var cursor: UInt64? = 0
         while let position = cursor {
             let page = try await self.scan(from: position, prefix: prefix, in: namespace)
-            cursor = page.next
+            cursor = page.next.flatMap { UInt64($0) }
             var keys = page.keys
             if case .tag(let tag) = scope { keys = try await self.keys(keys, with: tag, in: namespace) }
             guard !keys.isEmpty else { continue }

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
 import HoldfastCore
 public import HoldfastRedisCache
 import HoldfastRedisClient
+public import HoldfastTiers
 import NIOPosix
 
 /// A cache tier that stores plain values as a Python cache library does, so that Python and Swift programs share them.

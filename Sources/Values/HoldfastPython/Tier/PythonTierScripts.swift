@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastCore
 import HoldfastRedisCache
 import HoldfastRedisClient
+import HoldfastTiers
 
 /// The Lua scripts of the tier, for operations that must be atomic.
 ///

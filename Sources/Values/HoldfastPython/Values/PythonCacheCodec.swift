@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
 import HoldfastCodec
+public import HoldfastTiers
 
 /// A codec for the values that a cache shares with Python programs by a ``PythonCacheTier``.
 ///

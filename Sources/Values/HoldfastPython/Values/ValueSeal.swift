@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastCodec
 import HoldfastCompression
 import HoldfastSystem
+import HoldfastTiers
 
 /// The compression and the frame of values: what lies between the codec and the server.
 struct ValueSeal: Sendable {

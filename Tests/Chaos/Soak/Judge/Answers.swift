@@ -59,8 +59,6 @@ extension Judge {
             }
             guard answer.staleness > Self.delay else { return nil }
             let faults = self.faults(during: commit...commit + Self.delay)
-            let isLost =
-                answer.staleness < 60 && faults.contains { $0.kind == answer.change.replica.map { .kill(replica: $0) } }
             let lacksReader =
                 answer.row.table.isWatched && answer.staleness < 5
                 && faults.contains { if case .kill = $0.kind { true } else { false } }
@@ -69,7 +67,7 @@ extension Judge {
             return Finding(
                 "\(subject) is seen late; \(Manual.delay.citation)",
                 events,
-                allowedBy: isLost ? .lostMessage : lacksReader ? .killedReader : ofSlowStore
+                allowedBy: lacksReader ? .killedReader : ofSlowStore
             )
         }
     }

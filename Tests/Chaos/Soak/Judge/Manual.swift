@@ -4,7 +4,7 @@ import Foundation
 
 /// The sentences of the manual on which the judge relies; it allows nothing else.
 enum Manual: CaseIterable, Sendable {
-    case delay, ownRemoval, lostMessage, killedReader
+    case delay, ownRemoval, killedReader
     case unknownOutcome, unrecordedMessage, failedMessage, keyInUse
     case jitter, cancelledLoad, loadsInOutage, emptiedTier, loadsAfterGap, errorBackoff, loadLease
     case deadHolder, recovery, skippedTime, restartedRun, pool, remainsOfLock, removedKey, lostLock
@@ -13,7 +13,6 @@ enum Manual: CaseIterable, Sendable {
     private var source: (page: String, sentence: String) {
         switch self {
         case .delay: ("Cache/Sharing.md", "At worst that takes 2 s after an outage")
-        case .lostMessage: ("Cache/Sharing.md", "60 s if the message is lost")
         case .killedReader: ("Cache/Invalidation.md", "If it is killed, changes arrive up to about 5 s late")
         case .unknownOutcome: ("Frameworks/Hummingbird.md", "was interrupted, so that its outcome is unknown | 409")
         case .unrecordedMessage:
@@ -31,7 +30,7 @@ enum Manual: CaseIterable, Sendable {
         case .loadsInOutage:
             ("Operations/Production.md", "one load of each key by each process, which it gets while the tier is down")
         case .loadsAfterGap:
-            ("Cache/Invalidation.md", "If the feed may have missed changes, it invalidates all entries with table tags")
+            ("Cache/Invalidation.md", "If the feed may have missed changes, it invalidates all entries")
         case .errorBackoff: ("Cache/Cache.md", "After a failed load, the key is not loaded again for `errorBackoff`")
         case .loadLease: ("Cache/Sharing.md", "If that process dies, another one takes over within `loadLease` (5 s)")
         case .deadHolder: ("Stores/PostgreSQL.md", "A dead holder blocks others for the rest of its lease")

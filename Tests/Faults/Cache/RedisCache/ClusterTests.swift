@@ -107,6 +107,52 @@ struct ClusterCacheTests {
         }
     }
 
+    @Test
+    func `a dead master affects only its own keys`() async throws {
+        let servers = try await RedisClusterServers(nodeTimeout: .seconds(60))
+        let url = servers.url + "?timeout=1s"
+        let keys = Array(1...90)
+        let withGenerations = try servers.owner(of: "{c}")
+        let dead = try #require(servers.servers.prefix(3).first { $0 !== withGenerations })
+        let lost = try keys.filter { try servers.owner(of: "hfc:c:\($0)") === dead }
+        let healthy = try #require(keys.first { !lost.contains($0) })
+        try await withCacheService(tier: CacheEntry.tier(url)) { writer in
+            let cache = try writer.sharedCache("c", of: String.self, keyedBy: Int.self)
+            for key in keys { try await cache.set("stored", for: key) }
+        }
+        try await withCacheService(tier: CacheEntry.tier(url)) { reader in
+            let cache = try reader.sharedCache("c", of: String.self, keyedBy: Int.self).withBatchLoader { keys in
+                Dictionary(uniqueKeysWithValues: keys.map { ($0, "loaded") })
+            }
+            #expect(try await cache.value(for: healthy) == "stored")
+            dead.kill()
+            let values = try await cache.values(for: keys)
+            #expect(keys.filter { values[$0] == "loaded" } == lost)
+            try await cache.set("new", for: healthy)
+            let error = await #expect(throws: CacheError.self) { try await cache.set("new", for: lost[0]) }
+            #expect(error?.code == .tierUnavailable)
+        }
+    }
+
+    @Test
+    func `the dead master of one cache's invalidations does not stop another cache`() async throws {
+        let servers = try await RedisClusterServers(nodeTimeout: .seconds(60))
+        let dead = try #require(try servers.owner(of: "{c}"))
+        let name = try #require(try (0..<50).map { "c\($0)" }.first { try servers.owner(of: "{\($0)}") !== dead })
+        let key = try #require(try (0..<50).first { try servers.owner(of: "hfc:\(name):\($0)") !== dead })
+        try await withCacheService(tier: CacheEntry.tier(servers.url + "?timeout=1s")) { service in
+            let hurt = try service.sharedCache("c", of: String.self, keyedBy: Int.self)
+            let other = try service.sharedCache(name, of: String.self, keyedBy: Int.self)
+            for cache in [hurt, other] { try await cache.set("old", for: key) }
+            dead.kill()
+            for number in 100..<110 {
+                #expect(try await hurt.value(for: number) { "loaded" } == "loaded")
+                try await other.set("new", for: key)
+            }
+            #expect(service.failures[.tier] != nil)
+        }
+    }
+
     @Test(arguments: [true, false])
     func `a key is read and loaded while the slot of its entry is open`(isStored: Bool) async throws {
         let servers = try await SharedRedisServers.cluster.value

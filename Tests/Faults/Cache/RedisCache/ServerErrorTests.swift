@@ -2,6 +2,7 @@
 
 import HoldfastCache
 import HoldfastCore
+import HoldfastOperators
 import HoldfastRedis
 import HoldfastRedisCache
 import HoldfastSystem

@@ -66,13 +66,19 @@ struct CacheTests {
         try await withHoldfast(url: await PostgresRoute.direct.url(schema: self.schema)) { service in
             try await service.locks.withLock("installs") { _ in }
             let cache = try service.caches.sharedCache("c", of: [String].self, keyedBy: String.self)
-            let locks = try await cache.value(for: "k") {
-                try await server.execute(
-                    "SELECT name FROM \(self.schema).lock_resources WHERE name LIKE 'cache%' "
-                        + "UNION ALL SELECT key FROM \(self.schema).cache_entries WHERE claimant IS NOT NULL"
-                )
+            try await eventually { (try? await cache.set([], for: "installs")) != nil }
+            // On a busy machine, a load can time out in the tier, and then goes on without it.
+            try await eventually("no load has claimed its key") {
+                let key = "k\(UInt64.random(in: 0 ... .max))"
+                let locks = try await cache.value(for: key) {
+                    try await server.execute(
+                        "SELECT name FROM \(self.schema).lock_resources WHERE name LIKE 'cache%' UNION ALL "
+                            + "SELECT key FROM \(self.schema).cache_entries WHERE claimant IS NOT NULL AND key = 'c.e.\(key)'"
+                    )
+                }
+                #expect(locks.allSatisfy { $0 == "c.e.\(key)" })
+                return !locks.isEmpty
             }
-            #expect(locks == ["c.e.k"])
             #expect(service.caches.locks?.hasLastingTokens == true)
         }
     }

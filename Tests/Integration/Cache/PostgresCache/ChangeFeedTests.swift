@@ -40,6 +40,12 @@ struct ChangeFeedTests {
         return PostgresChangeFeed(try PostgresPool(url: await route.url(schema: self.schema)), watching: tables)
     }
 
+    /// Returns a feed that has only the messages of triggers, because it does not check the tables for `ALTER TABLE`.
+    private func feedOfTriggers(_ route: PostgresRoute = .direct) async throws -> PostgresChangeFeed {
+        _ = try await self.feed().changes()
+        return try await self.feed(route, watching: [])
+    }
+
     @Test(arguments: PostgresRoute.allCases)
     func `each kind of statement is reported with its rows, or with its table`(_ route: PostgresRoute) async throws {
         let uuid = "0a0a0a0a-0000-0000-0000-00000000000b"
@@ -64,7 +70,7 @@ struct ChangeFeedTests {
             ("INSERT INTO pair VALUES (1, 2)", TableChanges(table: "pair")),
             ("INSERT INTO log_a VALUES (E'a\\n')", TableChanges(table: "log", rows: ["a\n"])),
         ]
-        var changes = try await self.feed(route).changes().makeAsyncIterator()
+        var changes = try await self.feedOfTriggers(route).changes().makeAsyncIterator()
         for (statement, expected) in cases {
             try await self.execute(statement)
             #expect(try await changes.next() == expected, "\(statement)")
@@ -75,7 +81,7 @@ struct ChangeFeedTests {
     func `a writer whose snapshot is older than a change of the key does not fail`(change: String, hasKey: Bool)
         async throws
     {
-        var changes = try await self.feed().changes().makeAsyncIterator()
+        var changes = try await self.feedOfTriggers().changes().makeAsyncIterator()
         let writer = try await self.server.session(as: PostgresServer.role)
         defer { writer.close() }
         _ = try await writer.send("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1")
@@ -216,7 +222,7 @@ struct ChangeFeedTests {
     }
 
     @Test func `the session of a writer follows changes of the key`() async throws {
-        var changes = try await self.feed().changes().makeAsyncIterator()
+        var changes = try await self.feedOfTriggers().changes().makeAsyncIterator()
         let writer = try await self.server.session()
         defer { writer.close() }
         let steps = [

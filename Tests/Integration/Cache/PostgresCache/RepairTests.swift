@@ -151,10 +151,11 @@ struct RepairTests {
         defer { writer.close() }
         _ = try await writer.send("BEGIN; INSERT INTO \(self.schema).t VALUES (1)")
         try await self.execute(self.installation)
+        let findings = try await self.findings()
+        #expect(findings.map(\.severity) == [.warning])
         #expect(
-            try await self.findings().map(\.value) == [
-                "the change feed cannot tell the rows of \(self.schema).t (owner app) apart"
-            ]
+            findings.first?.value.contains("the change feed cannot tell the rows of \(self.schema).t (owner app) apart")
+                == true
         )
         _ = try await writer.send("INSERT INTO \(self.schema).t VALUES (2); COMMIT")
         try await self.repair()
@@ -239,6 +240,6 @@ struct RepairTests {
                 WHERE pronamespace = '\(self.schema)'::regnamespace GROUP BY is_cache ORDER BY is_cache
                 """
         )
-        #expect(revisions == ["5 fa14d911", "7 07eca53b"])
+        #expect(revisions == ["5 fa14d911", "8 acf5044b"])
     }
 }

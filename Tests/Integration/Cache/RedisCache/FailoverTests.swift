@@ -72,13 +72,31 @@ struct FailoverTests {
         #expect(try await Self.find("other", at: pair.url) == "old")
     }
 
+    @Test func `a failover that no process has seen brings nothing back, and costs one load`() async throws {
+        let pair = try await Pair()
+        try await Self.withCache(on: CacheEntry.tier(pair.url)) { cache in
+            try await Self.fill(cache)
+            try await pair.copy()
+            try await cache.remove("k")
+        }
+        try pair.failOver()
+        #expect(try await Self.find("k", at: pair.url) == nil)
+        try await Self.withCache(on: CacheEntry.tier(pair.url)) { _ = try await $0.value(for: "k") { "loaded" } }
+        #expect(try await Self.find("k", at: pair.url) == "loaded")
+    }
+
     @Test func `a reset of the statistics after a failover keeps the cache`() async throws {
         let pair = try await Pair()
         try await Self.withCache(on: CacheEntry.tier(pair.url), Self.fill)
         // A server that has started after the writes could have them from a snapshot.
         let replica = try await RedisServer(arguments: ["--replicaof", "127.0.0.1", "\(pair.master.port)"])
         try await replica.awaitMaster()
-        try replica.execute("REPLICAOF", "NO", "ONE")
+        try await Self.withCache(on: CacheEntry.tier(pair.url)) { witness in
+            _ = try await witness.get("other")
+            try replica.execute("REPLICAOF", "NO", "ONE")
+            pair.address.cut(andLeadTo: replica.port)
+            #expect(try await witness.reread("other") == "old")
+        }
         for _ in 0..<2 {
             #expect(try await Self.find("other", at: replica.url + "?timeout=20s") == "old")
             try replica.execute("CONFIG", "RESETSTAT")

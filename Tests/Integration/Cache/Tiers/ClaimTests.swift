@@ -17,6 +17,7 @@ import Testing
 import TierTestSupport
 
 @testable import HoldfastCache
+@testable import HoldfastTiers
 
 @Suite("The claims of loads on each tier", .timeLimit(.minutes(15)))
 struct ClaimTests {

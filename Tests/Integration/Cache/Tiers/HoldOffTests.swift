@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastOperators
 import HoldfastTestSupport
 import HoldfastViews
 import Testing
 
 @testable import HoldfastCache
+@testable import HoldfastTiers
 
 @Suite("The hold-off of a write-through on each tier", .timeLimit(.minutes(15)))
 struct HoldOffTests {
@@ -22,6 +24,7 @@ struct HoldOffTests {
             let name = SharedServers.uniqueName()
             let service = try CacheService(tier: tier)
             let cache = try service.sharedCache(name, of: String.self, keyedBy: String.self) {
+                $0.options.timeToLive = nil
                 $0.loadLease = .seconds(750)
                 $0.writing = .through(Writer())
             }

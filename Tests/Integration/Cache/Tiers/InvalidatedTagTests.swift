@@ -3,6 +3,7 @@
 import CommandTestSupport
 import HoldfastCore
 import HoldfastFileCache
+import HoldfastOperators
 import HoldfastPostgresCache
 import HoldfastRedisCache
 import HoldfastTestSupport
@@ -12,6 +13,7 @@ import Testing
 import TierTestSupport
 
 @testable import HoldfastCache
+@testable import HoldfastTiers
 
 @Suite("Many invalidated tags, and the check of memory, on each tier", .timeLimit(.minutes(15)))
 struct InvalidatedTagTests {
@@ -92,7 +94,7 @@ struct InvalidatedTagTests {
                 for row in 0...1 { _ = try await cache.value(for: row, tags: ["row/\(row)"]) { row } }
                 _ = try await tier.invalidate(.prefix("other/"), in: "n", keepFor: CacheLimits.markLife)
                 try await self.invalidate(1..<4500, in: tier)
-                let verdicts = try await tier.read(["0", "1"], in: "n").verdicts(on: ["0", "1"], in: "n", limit: 100) {
+                let verdicts = try await tier.read(["0", "1"], in: "n").verdicts(on: ["0", "1"], in: KnownCache("n")) {
                     Issue.record("a second call")
                     return try await tier.marks(of: $0, in: "n")
                 }
@@ -164,7 +166,7 @@ struct InvalidatedTagTests {
                     _ = try await cache.value(for: row, tags: ["row/\(row)"]) { String(repeating: "x", count: 5000) }
                 }
                 func confirmed() async throws -> [Int] {
-                    let check = try #require(cache.memory.beginMemoryCheck())
+                    let check = try #require(cache.core.beginMemoryCheck())
                     try await check.run(until: .max)
                     check.conclude()
                     return (0..<7).filter { cache.cached($0) != nil }

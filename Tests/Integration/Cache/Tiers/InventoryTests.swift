@@ -3,6 +3,7 @@
 import CommandTestSupport
 import HoldfastCache
 import HoldfastCommands
+import HoldfastOperators
 import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting

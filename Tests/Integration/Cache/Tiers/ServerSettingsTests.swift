@@ -100,15 +100,29 @@ struct ServerSettingsTests {
         }
         _ = try await tier.write([self.write], in: "n")
         try await restart { try FileManager.default.copyItem(atPath: store, toPath: copy) }
-        let before = try await tier.read(["k"], in: "n")
-        #expect(before.entries[0].payload == [1] && before.marks.admits("k", since: 0))
         _ = try await tier.remove(["k"], in: "n", keepFor: .seconds(600))
         try await restart {
             try FileManager.default.removeItem(atPath: store)
             try FileManager.default.copyItem(atPath: copy, toPath: store)
         }
         let after = try await NATSCacheTier(url: server.url()).read(["k"], in: "n")
-        #expect(!after.marks.admits("k", since: before.marks.current))
+        #expect(after.entries[0].payload == nil)
+    }
+
+    @Test func `a start from disk that no process has seen ends the entries of each cache once`() async throws {
+        let server = try await TierKind.nats.start()
+        func read(_ namespace: String) async throws -> [UInt8]? {
+            try await NATSCacheTier(url: server.url()).read(["k"], in: namespace).entries[0].payload
+        }
+        for namespace in ["a", "b"] {
+            _ = try await NATSCacheTier(url: server.url() + "&storage=file&size=4MB").write([self.write], in: namespace)
+        }
+        #expect(try await read("a") == [1])
+        server.kill()
+        try await server.start()
+        #expect(try await [read("a"), read("b")] == [nil, nil])
+        _ = try await NATSCacheTier(url: server.url()).write([self.write], in: "a")
+        #expect(try await read("a") == [1])
     }
 
     @Test(arguments: [

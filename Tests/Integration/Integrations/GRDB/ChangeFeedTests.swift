@@ -34,16 +34,16 @@ struct Effect: Sendable {
     let remaining: Set<String>
 
     static let all = [
-        Effect(changes: TableChanges(), remaining: ["table", "row 1", "row 2", "other", "none"]),
+        Effect(changes: TableChanges(), remaining: ["table", "row 1", "row 2", "other"]),
         Effect(
             changes: TableChanges(table: "product", rows: []),
-            remaining: ["table", "row 1", "row 2", "other", "none"]
+            remaining: ["table", "row 1", "row 2", "other"]
         ),
-        Effect(changes: TableChanges(table: "product", rows: ["1"]), remaining: ["row 2", "other", "none"]),
-        Effect(changes: TableChanges(table: "PRODUCT", rows: ["1", "2"]), remaining: ["other", "none"]),
-        Effect(changes: TableChanges(table: "product"), remaining: ["other", "none"]),
-        Effect(changes: TableChanges(table: "customer", rows: ["1"]), remaining: ["table", "row 1", "row 2", "none"]),
-        Effect(changes: .unknown, remaining: ["none"]),
+        Effect(changes: TableChanges(table: "product", rows: ["1"]), remaining: ["row 2", "other"]),
+        Effect(changes: TableChanges(table: "PRODUCT", rows: ["1", "2"]), remaining: ["other"]),
+        Effect(changes: TableChanges(table: "product"), remaining: ["other"]),
+        Effect(changes: TableChanges(table: "customer", rows: ["1"]), remaining: ["table", "row 1", "row 2"]),
+        Effect(changes: .unknown, remaining: []),
     ]
 }
 
@@ -51,7 +51,7 @@ struct Effect: Sendable {
 struct ChangeFeedTests {
     private static let tags = TableTags()
 
-    /// Adds an entry for a table, for two of its rows, for another table, and one without tags.
+    /// Adds an entry for a table, for two of its rows, for another table, and one without tags, which follows any table.
     private func fill(_ cache: Cache<String, String>, tags: TableTags = Self.tags) throws {
         let entries: [String: Set<String>] = [
             "table": tags.table("product"),
@@ -106,7 +106,7 @@ struct ChangeFeedTests {
         try self.fill(cache)
         #expect(feed.subscriptions == 1)
         clock.advance(by: .seconds(10))
-        try await eventually { self.present(cache) == ["none"] }
+        try await eventually { self.present(cache).isEmpty }
         #expect(feed.subscriptions == 2)
         watch.cancel()
         await watch.value

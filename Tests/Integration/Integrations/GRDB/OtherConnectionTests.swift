@@ -11,7 +11,7 @@ import Testing
 struct OtherConnectionTests {
     private static let query = "SELECT name FROM player"
 
-    /// Runs a test while the database is checked for commits, with a clock that the test advances.
+    /// Runs a test while the service checks the database for commits, with a clock that the test advances.
     private func withWatch(
         interval: Duration = .seconds(1),
         _ body: (Stage, ManualClock) async throws -> Void
@@ -21,13 +21,9 @@ struct OtherConnectionTests {
             $0.clock = clock
             $0.pollInterval = interval
         } _: { stage in
-            try await withThrowingTaskGroup(of: Void.self) { group in
-                group.addTask { await stage.database.run() }
-                defer { group.cancelAll() }
-                await clock.nextTimerScheduled()
-                try await stage.read(Self.query)
-                try await body(stage, clock)
-            }
+            await clock.nextTimerScheduled()
+            try await stage.read(Self.query)
+            try await body(stage, clock)
         }
     }
 
@@ -104,8 +100,7 @@ struct OtherConnectionTests {
             let other = try DatabaseQueue(path: stage.file)
             try await other.write { try $0.execute(sql: "DELETE FROM player WHERE id > 1") }
             let watch = Task { await stage.database.run() }
-            await clock.nextTimerScheduled()
-            #expect(try await stage.read(Self.query) == "Ann")
+            try await eventually { try await stage.read(Self.query) == "Ann" }
             watch.cancel()
             await watch.value
         }
@@ -120,12 +115,11 @@ struct OtherConnectionTests {
             $0.onInterruption = { error in failures.withLock { $0 += error == nil ? 0 : 1 } }
         } _: { stage in
             let watch = Task { await stage.database.run() }
-            await clock.nextTimerScheduled()
             try stage.pool.close()
-            clock.advance(by: .seconds(1))
-            // The observer waits before the next attempt.
-            await clock.nextTimerScheduled()
-            #expect(failures.withLock { $0 } == 1)
+            try await eventually {
+                clock.advance(by: .seconds(1))
+                return failures.withLock { $0 } > 0
+            }
             watch.cancel()
             await watch.value
         }

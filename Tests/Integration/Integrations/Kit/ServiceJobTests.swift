@@ -285,7 +285,7 @@ struct ServiceJobTests {
                 try await holdfast.caches.invalidate(tag: "t")
             }
             _ = try await local.value(for: 1) { try await cache.value(for: 1, tags: ["t"]) { 1 } }
-            _ = try cache.remove(1, after: .seconds(3600))
+            _ = try local.remove(1, after: .seconds(3600))
         }
         #expect(service?.caches.statistics()["c"]?.misses == 1)
         service = nil

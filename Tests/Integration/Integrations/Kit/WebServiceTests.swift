@@ -43,9 +43,17 @@ struct WebServiceTests {
                 $0.timeToLive = .seconds(600)
                 $0.staleIfError = .seconds(600)
             }
-            func newRelease() throws -> SharedCache<Int, New> { try CacheService(tier: tier).sharedCache("products") }
+            func newRelease() throws -> SharedCache<Int, New> {
+                try CacheService(tier: tier).sharedCache("products") { configuration in
+                    configuration.schemaVersion = 1
+                    configuration.readableSchemaVersions = [0]
+                }
+            }
             try await newRelease().set(New(name: "anvil", price: 9), for: 1, options: options)
-            let old = try caches.sharedCache("products", of: Old.self, keyedBy: Int.self) { $0.options = options }
+            let old = try caches.sharedCache("products", of: Old.self, keyedBy: Int.self) { configuration in
+                configuration.options = options
+                configuration.readableSchemaVersions = [1]
+            }
             try await old.expire(1)
             _ = try await old.value(for: 1) { try $0.notModified() }
             #expect(try await newRelease().get(1) == New(name: "anvil", price: 9))

@@ -32,7 +32,7 @@ struct FeatureTableTests {
             "latches": can.modes.contains(.permit) && outlivesProcess,
             "rate limits": store is any RateLimitingStore,
             "`once`": outlivesProcess,
-            "detaching, and `holdfast acquire`": outlivesProcess,
+            "detaching, reservations, and `holdfast acquire`": outlivesProcess,
             "fenced transactions": store is any TransactionalStore,
         ]
     }

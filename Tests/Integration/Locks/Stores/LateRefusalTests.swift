@@ -5,6 +5,7 @@ import HoldfastCache
 import HoldfastCore
 import HoldfastPostgres
 import HoldfastRedis
+import HoldfastRuntime
 import HoldfastTestSupport
 import HoldfastTesting
 import HoldfastZooKeeper

@@ -7,6 +7,7 @@ import HoldfastRedis
 import HoldfastSQLiteLocks
 import HoldfastTestSupport
 import HoldfastTesting
+import HoldfastViews
 import HoldfastZooKeeper
 import PostgresTestSupport
 import Testing
@@ -16,10 +17,20 @@ import Testing
 struct OneHolderOnStoresTests {
     private func check(_ makeStore: () throws -> any LockStore) async throws {
         let second = try makeStore()
-        try await withLockService(store: makeStore()) { locks in
-            try await withLockService(store: second) { other in
+        var configuration = LockServiceConfiguration()
+        configuration.program = "other"
+        try await withLockService(store: makeStore()) { [configuration] locks in
+            try await withLockService(store: second, configuration: configuration) { other in
                 try await self.checkLoss(on: locks, by: other)
-                if locks.capabilities.sessionLease == nil { try await self.checkResume(on: locks, beside: other) }
+                guard locks.capabilities.sessionLease == nil else {
+                    #expect(
+                        await lockErrorCode { _ = try await locks.reserve(["a"], for: .seconds(9)) } == .unsupported
+                    )
+                    return
+                }
+                try await self.checkReservation(on: locks, beside: other)
+                try await self.checkResume(on: locks, beside: other)
+                try await self.checkExplanation(on: locks, beside: other)
             }
         }
     }
@@ -42,6 +53,59 @@ struct OneHolderOnStoresTests {
         let first = try await other.resume(grant)
         #expect(await lockErrorCode { _ = try await locks.resume(grant) } == .timeout)
         #expect(try await locks.resume(first.detach()).release() == .released)
+    }
+
+    private func checkReservation(on locks: LockService, beside other: LockService) async throws {
+        let seats = try #require(try await locks.reserve(["seats/1", "seats/2"], for: .seconds(600)))
+        #expect(try await other.reserve(["seats/2", "seats/3"], for: .seconds(600)) == nil)
+        let before = try #require(try await other.remainingTime(of: seats))
+        await #expect(throws: CancellationError.self) {
+            try await other.confirm(seats) { _ in throw CancellationError() }
+        }
+        #expect(try await locks.holders(of: "seats/1").first?.owner?.process.isDetached == true)
+        #expect(try #require(try await locks.remainingTime(of: seats)) > before - .seconds(300))
+        #expect(try await other.confirm(seats) { $0.resources } == seats.resources)
+        #expect(try await locks.remainingTime(of: seats) == nil)
+        let taken = try #require(try await locks.reserve(["seats/4"], for: .seconds(36_000)))
+        let code = await lockErrorCode {
+            try await other.confirm(taken) { _ in
+                _ = try await locks.forceRelease("seats/4")
+                // No renewal is due before the time limit of the test, so only a signal ends this.
+                try await Task.sleep(for: .seconds(3600))
+            }
+        }
+        #expect(code == .lost)
+        let next = try #require(try await locks.reserve(["seats/2", "seats/3"], for: .seconds(600)))
+        try await other.cancel(next)
+        #expect(try await locks.remainingTime(of: next) == nil)
+    }
+
+    private func checkExplanation(on locks: LockService, beside other: LockService) async throws {
+        func advice(hasEnded: Bool) async throws -> String {
+            WhyView("seat", statuses: [try await locks.status(of: "seat")]) { _ in hasEnded }.lines.last ?? ""
+        }
+        for mode in [LockMode.exclusive, .shared] {
+            let lease = try await locks.acquire("seat", mode: mode, lease: .seconds(600), label: "anna")
+            #expect(try await advice(hasEnded: true).hasSuffix("--force"))
+            let grant = try await lease.detach()
+            for hasEnded in [false, true] {
+                let advice = try await advice(hasEnded: hasEnded)
+                #expect(advice.contains("is detached") && advice.contains("ends by itself in"), "\(advice)")
+                #expect(!advice.contains("pid") && !advice.contains("revoke"), "\(advice)")
+            }
+            let holder = try #require(try await locks.holders(of: "seat").first)
+            #expect(holder.owner == grant.owner && holder.owner?.label == "anna")
+            #expect(holder.fencingToken == grant.fencingToken)
+            let resumed = try await other.resume(grant)
+            #expect(try await advice(hasEnded: false).hasPrefix("Blocked by other (anna), pid"))
+            #expect(await resumed.release() == .released)
+        }
+    }
+
+    @Test("In memory")
+    func memory() async throws {
+        let store = MemoryStore()
+        try await self.check { store }
     }
 
     @Test("SQLite")

@@ -66,8 +66,9 @@ struct CacheBulkCommandTests {
         let stage = try await CacheStage()
         let name = stage.cache
         let bad = [
-            #"{"key":"a","#, #"[1]"#, #"{"value":1}"#, #"{"key":"a"}"#, #"{"key":1,"value":1}"#,
-            #"{"key":"a","value":1,"ttl":5}"#, #"{"key":"a","value":1,"ttl":"x"}"#, #"{"key":"a","value":1,"ttl":"0"}"#,
+            #"{"key":"a","#, #"[1]"#, #"{"value":1}"#, #"{"key":"a"}"#, #"{"key":true,"value":1}"#,
+            #"{"key":"a","value":1,"ttl":[]}"#, #"{"key":"a","value":1,"ttl":"x"}"#,
+            #"{"key":"a","value":1,"ttl":"0"}"#,
             #"{"key":"a","value":1,"tags":"t"}"#, #"{"key":"a","value":1,"tags":[""]}"#,
             #"{"key":"a","value":1,"tll":"5m"}"#, #"{"key":"a","value":1,"key":"b"}"#,
             #"{"key":"\#(String(repeating: "k", count: 1025))","value":1}"#, "\u{1B}[2J", "{} {}",

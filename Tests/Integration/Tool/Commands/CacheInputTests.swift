@@ -330,4 +330,45 @@ struct CacheInputTests {
                 == "removed nothing: 'eu/2' was not in the cache\n"
         )
     }
+
+    @Test("a warming list may have numbers and null, as an export from SQL has them")
+    func exportedList() async throws {
+        let stage = try await CacheStage()
+        let lines = [
+            #"{"key":42,"value":1,"ttl":300,"tags":null}"#, #"{"key":-9007199254740993,"value":2,"tags":[7,"a"]}"#,
+        ]
+        let warmed = try await stage.run(["warm", stage.cache, "@"], input: lines.joined(separator: "\n"))
+        #expect(warmed.status == 0, "\(warmed.errors)")
+        #expect(try await stage.run("get", stage.cache, "42").output == "1\n")
+        #expect(try await stage.run("get", stage.cache, "--", "-9007199254740993").output == "2\n")
+        #expect(try await stage.run("invalidate", stage.cache, "--tag", "7").status == 0)
+        #expect(try await stage.run("get", stage.cache, "--", "-9007199254740993").status == 1)
+        for key in ["4.2e1", "42.0", "null", "true"] {
+            let refused = try await stage.run(["warm", stage.cache, "@"], input: #"{"key":\#(key),"value":1}"#)
+            #expect(refused.status != 0 && refused.errors.contains("whole number"), "\(refused.errors)")
+        }
+    }
+
+    @Test("a UUID is found in either case, and a cache can have both")
+    func uuids() async throws {
+        let stage = try await CacheStage()
+        let (name, upper) = (stage.cache, "0B5E7C1A-4D2F-4A9B-8C3E-7F6D5A4B3C2D")
+        let lower = upper.lowercased()
+        #expect(try await stage.run("set", name, lower, "1").status == 0)
+        #expect(try await stage.run("get", name, upper).output == "1\n")
+        #expect(try await stage.run("set", name, upper, "2", "--tag", "users/\(lower)").status == 0)
+        #expect(try await stage.run("get", name, lower).output == "2\n")
+        #expect(try await stage.run("invalidate", name, "--tag", "users/\(upper)").status == 0)
+        #expect(try await stage.run("get", name, lower).status == 1)
+        #expect(try await stage.run("set", name, lower, "3").status == 0)
+        #expect(try await stage.run("rm", name, upper).output == "removed 1 key\n")
+        #expect(try await stage.run("get", name, lower).status == 1)
+
+        try await stage.write([(lower, Array("4".utf8)), (upper, Array("5".utf8))])
+        #expect(try await stage.run("get", name, upper).output == "5\n")
+        #expect(try await stage.run("rm", name, upper).status == 0)
+        #expect(try await stage.run("get", name, lower).output == "4\n")
+        let warmed = try await stage.run(["warm", name, "@"], input: #"{"key":"\#(upper)","value":1}"#)
+        #expect(warmed.errors.contains("reads its keys in lower case"))
+    }
 }

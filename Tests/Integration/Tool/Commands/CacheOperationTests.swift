@@ -6,6 +6,7 @@ import HoldfastCache
 import HoldfastCommands
 import HoldfastConsole
 import HoldfastCore
+import HoldfastRuntime
 import HoldfastTestSupport
 import HoldfastTesting
 import Testing

@@ -126,7 +126,7 @@ struct CommandTests {
     @Test
     func `names from other processes cannot move the cursor`() async throws {
         let shown = try await self.run(["show", "a\u{202E}b"])
-        #expect(shown.output == "'a\\u{202E}b' is free\n")
+        #expect(shown.output == "No lock named 'a\\u{202E}b' is held. Rate limits are not shown here.\n")
         let refused = try await self.run(["show", "a\u{1B}[2Jb"])
         #expect(refused.status == 78)
         #expect(!refused.errors.contains("\u{1B}"))

@@ -42,7 +42,7 @@ struct TwoURLsTests {
                 #expect(why.output.contains("loads this key for all"), "\(why.output)\(why.errors)")
                 return 1
             }
-            #expect(try await self.run("why", lock, "--store", url).output.contains("is free"))
+            #expect(try await self.run("why", lock, "--store", url).output.contains("No lock named"))
         }
     }
 
@@ -69,6 +69,19 @@ struct TwoURLsTests {
             "redis://127.0.0.1:\(closed.number)"
         )
         #expect(down.status == 69)
+        withExtendedLifetime(closed) {}
+    }
+
+    @Test func `doctor names an outage of the locks first, and still tells of the processes`() async throws {
+        let closed = try ReservedPort()
+        let caches = try await TestStore.redis.url(in: self.directory)
+        let locks = "zookeeper://127.0.0.1:\(closed.number)/shop?timeout=1s"
+        let doctor = try await self.run("doctor", "--store", locks, "--caches-store", caches)
+        let lines = doctor.output.split(separator: "\n")
+        #expect(doctor.status == 69)
+        #expect(lines.count > 2 && lines[0].hasPrefix("problem  store") && lines[1].hasPrefix("problem"), "\(lines)")
+        #expect(doctor.output.contains("health: critical: The store grants no locks"), "\(doctor.output)")
+        #expect(doctor.output.contains("processes: No process reports"), "\(doctor.output)")
         withExtendedLifetime(closed) {}
     }
 

@@ -343,7 +343,7 @@ struct BrowserTests {
         try await browser.type("it hangs")
         try await browser.press("Enter")
         try await browser.wait(for: "Holders removed: 1", in: "notice")
-        try await browser.wait(for: "is free", in: "lock")
+        try await browser.wait(for: "No lock named", in: "lock")
         try await step("stop", until: "status 502")
         try await step("start", until: "live")
         try await step("freeze", until: "connection lost")

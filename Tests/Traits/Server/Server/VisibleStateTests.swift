@@ -87,7 +87,7 @@ struct VisibleStateTests {
             #expect(snapshot.overview.resources.count == 3 && snapshot.visible(to: viewer()).coverage.kind == .partial)
             #expect(try Self.page("", of: snapshot, for: viewer()).contains(#""locks":10,"holders":10"#))
             for lease in leases {
-                #expect(!snapshot.visible(to: viewer()).why(lease.resource).joined().contains("is free"))
+                #expect(!snapshot.visible(to: viewer()).why(lease.resource).joined().contains("No lock named"))
                 #expect(try await feed.latest(including: lease.resource).overview.statuses[lease.resource] != nil)
             }
             #expect(try await feed.latest(matching: "job/9").visible(to: viewer()).coverage.kind == .complete)
@@ -110,17 +110,17 @@ struct VisibleStateTests {
         #expect(shared.overview.deadlocks.count == 1)
         let page = try Self.page(query, of: shared, for: viewer(of: "own/*"))
         #expect(page == (try Self.page(query, of: alone, for: viewer(of: "own/*"))))
-        #expect(page.contains("own/a") && !page.contains("is free"))
+        #expect(page.contains("own/a") && !page.contains("No lock named"))
     }
 
     @Test("Only a complete and current read shows that a lock is free")
     func free() throws {
         var snapshot = SurveyFeed.Snapshot()
-        #expect(try !Self.page("lock=a+b", of: snapshot, for: viewer()).contains("is free"))
+        #expect(try !Self.page("lock=a+b", of: snapshot, for: viewer()).contains("No lock named"))
         snapshot.read([], atSecond: 1)
-        #expect(try Self.page("lock=a+b", of: snapshot, for: viewer()).contains("'a b' is free"))
+        #expect(try Self.page("lock=a+b", of: snapshot, for: viewer()).contains("No lock named 'a b'"))
         snapshot.problem = "cannot read other"
-        #expect(try !Self.page("lock=a+b", of: snapshot, for: viewer()).contains("is free"))
+        #expect(try !Self.page("lock=a+b", of: snapshot, for: viewer()).contains("No lock named"))
         #expect(try !Self.page("", of: snapshot, for: viewer(of: "own/*")).contains("other"))
     }
 

@@ -7,6 +7,7 @@ import HoldfastCache
 import HoldfastCodec
 import HoldfastCompression
 import HoldfastEncryption
+import HoldfastOperators
 import HoldfastRedisCache
 import HoldfastTestSupport
 import HoldfastTesting

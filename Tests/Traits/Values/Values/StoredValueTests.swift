@@ -8,6 +8,7 @@ import HoldfastCompression
 import HoldfastConsole
 import HoldfastCore
 import HoldfastEncryption
+import HoldfastOperators
 import HoldfastViews
 import HoldfastRedisCache
 import HoldfastSystem

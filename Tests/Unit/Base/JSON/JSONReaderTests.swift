@@ -76,7 +76,7 @@ struct JSONReaderTests {
     @Test(arguments: [
         ("[01]", 3, "this is unexpected"), (#""\x ""#, 4, "invalid escape"), (#""\u12g4""#, 4, "invalid escape"),
         (#""\u12"#, 4, "invalid escape"), (#""\ud800x""#, 8, "invalid escape"), (#""\"#, 3, "does not end"),
-        ("[1e999]", 7, "does not match"), ("\u{FEFF}1", 1, "this is unexpected"), ("1 2", 3, "more text"),
+        ("[1e999]", 7, "does not match"), ("\u{FEFF}1", 1, "byte order mark"), ("1 2", 3, "more text"),
         (#"{"é":1,"é":2,}"#, 8, "appears twice"), ("[1,]", 4, "extra comma"), ("[", 2, "not complete"),
     ])
     func `a check names the column and the likely mistake`(json: String, column: Int, cause: String) throws {

@@ -2,6 +2,7 @@
 
 import Holdfast
 import HoldfastCache
+import HoldfastRuntime
 import HoldfastTestSupport
 import HoldfastTesting
 import Testing

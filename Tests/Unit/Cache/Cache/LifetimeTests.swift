@@ -432,7 +432,10 @@ struct LifetimeTests {
         let service = try CacheService()
         for (number, change) in wrong.enumerated() {
             let error = #expect(throws: CacheError.self) {
-                try service.cache("c\(number)", of: Int.self, keyedBy: Int.self) { change(&$0.options) }
+                try service.cache("c\(number)", of: Int.self, keyedBy: Int.self) { configuration in
+                    configuration.options.timeToLive = nil
+                    change(&configuration.options)
+                }
             }
             #expect(error?.code == .invalidArgument)
         }

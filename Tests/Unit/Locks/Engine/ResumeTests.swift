@@ -38,6 +38,15 @@ struct ResumeTests {
     }
 
     @Test
+    func `the end of a detached lock is no temporary error`() throws {
+        try self.withGrant { bench, other, grant in
+            try await bench.sleep(.seconds(601))
+            let error = await #expect(throws: LockError.self) { try await other.locks.resume(grant) }
+            #expect(error?.code == .lost && error?.isTemporary == false && error?.httpStatus == 410)
+        }
+    }
+
+    @Test
     func `the grant of a living holder is refused, also as JSON`() throws {
         try self.withGrant { bench, other, _ in
             let lease = try await bench.locks.acquire("b")

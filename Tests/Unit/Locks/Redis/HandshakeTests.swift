@@ -127,13 +127,13 @@ struct KeyspaceProbeTests {
     @Test
     func `keys that one script wrote are all there, or they are on several servers`() {
         #expect(Self.finding() == .together)
-        #expect(Self.finding { $0 != 5 } == .apart)
-        #expect(Self.finding { $0 == 0 } == .apart)
+        #expect(Self.finding { $0 != 5 } == .scattered)
+        #expect(Self.finding { $0 == 0 } == .scattered)
     }
 
     @Test(arguments: [
         ("CROSSSLOT Keys in request don't hash to the same slot", KeyspaceProbe.Finding.apart),
-        ("MOVED 1 127.0.0.1:1", .apart), ("ERR unsupported command 'EVAL'", .apart), ("NOPERM no", .apart),
+        ("MOVED 1 127.0.0.1:1", .scattered), ("ERR unsupported command 'EVAL'", .apart), ("NOPERM no", .apart),
         ("OOM command not allowed", .unknown), ("LOADING", .unknown), ("READONLY", .unknown), ("NOREPLICAS", .unknown),
     ])
     func `a refusal says that they are apart, a state that passes says nothing`(

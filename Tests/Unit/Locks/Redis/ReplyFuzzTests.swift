@@ -65,7 +65,8 @@ struct ReplyFuzzTests {
             reader(of: commands.withdraw(request.key)),
             reader(of: commands.lift(request.key, to: .zero)), reader(of: commands.revoke("x")),
             reader(of: commands.force("x")), reader(of: commands.statuses(["x", "y"])),
-            reader(of: commands.scan("*", from: 0)), reader(of: commands.waits(of: request.owner, for: "x")),
+            reader(of: commands.renameHolder(of: request.key, to: request.owner, channel: "")),
+            reader(of: commands.waits(of: request.owner, for: "x")),
         ]
     }()
 

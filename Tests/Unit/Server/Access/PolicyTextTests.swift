@@ -73,8 +73,8 @@ struct PolicyTextTests {
         ("{\"clients\": {\"a\": {\"rules\": {\"role\": \"scraper\", \"locks\": \"a\"}}}}", 1, "whole server"),
         ("{\"clients\": {\"a\": {\"rules\": {\"role\": \"administrator\", \"locks\": \"a\"}}}}", 1, "whole server"),
         ("{\"clients\": {\"a\":\n{}}}", 2, "no rules"),
-        ("{\"clients\": {\"a\": {\"rules\": {\"role\": \"viewer\", \"locks\":\nnull}}}}", 2, "'locks' needs text"),
-        ("{\"clients\": {\"a\": {\"rules\": {\"role\": \"viewer\", \"from\":\nnull}}}}", 2, "'from' needs text"),
+        ("{\"clients\": {\"a\": {\"rules\": {\"role\": \"viewer\", \"locks\":\nnull}}}}", 2, "'locks' is null"),
+        ("{\"clients\": {\"a\": {\"rules\": {\"role\": \"viewer\", \"from\":\nnull}}}}", 2, "'from' is null"),
         ("{\"clients\":\n[]}", 2, "name for each client"),
         ("{\"clients\": {\n\"a b\": {}}}", 2, "'a b' cannot be the name"),
         ("{\"clients\": {\"a\": {},\n\"a\": {}}}", 2, "'a' is there twice"),
@@ -116,7 +116,10 @@ struct PolicyTextTests {
     @Test(arguments: [
         "2026-12-21T10:00:00Z": "2026-12-21T10:00:00Z", "2026-12-21T10:00:00.250+01:00": "2026-12-21T09:00:00Z",
         "2028-02-29": "2028-02-29T23:59:59Z", "2027-02-29": nil, "2027-01-31T25:00:00Z": nil,
-        "2027-01-31T12:00:00": nil,
+        "2027-01-31T12:00:00": nil, "2027-01-31 12:00:00": nil, "2027-01-31T12:00:00+25:00": nil,
+        "2027-01-31 12:00:00Z": "2027-01-31T12:00:00Z", "2027-01-31T12:00:00+0000": "2027-01-31T12:00:00Z",
+        "2027-01-31 12:00:00 +0130": "2027-01-31T10:30:00Z", "2027-01-31 12:00:00.123456-05": "2027-01-31T17:00:00Z",
+        "2027-01-31 12:00 UTC": "2027-01-31T12:00:00Z", "2027-01-31t12:00:00z": "2027-01-31T12:00:00Z",
         "2027-01-31T12:00:00Zero": nil, "31.01.2027": nil, "90d": nil, "": nil,
     ])
     func `only times that exist are read`(text: String, normal: String?) {

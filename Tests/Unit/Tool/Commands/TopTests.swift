@@ -80,6 +80,19 @@ struct TopTests {
     }
 
     @Test
+    func `a semaphore has one row among the blockers, with its oldest holder`() throws {
+        var busy = try self.lock("permits", heldBy: 1, waiters: [7, 8], for: 1)
+        busy.holders += try (2...5).flatMap { try self.lock("permits", heldBy: $0, for: $0 == 3 ? 9 : 2).holders }
+        let overview = LockOverview([busy, try self.lock("stuck", heldBy: 6, waiters: [9])])
+        let rows = LockList.blockers.rows(of: overview, by: .waiters, matching: "")
+        #expect(rows.map(\.status.resource) == ["permits", "stuck"])
+        #expect(rows[0].cells.contains("9.0s"))
+        // Alerts and the list of holders have each of them.
+        #expect(overview.blockers.count == 6)
+        #expect(LockList.holders.rows(of: overview, by: .name, matching: "").count == 6)
+    }
+
+    @Test
     func `in a deadlock, each member is a blocker`() throws {
         let overview = LockOverview([
             try self.lock("a", heldBy: 1, waiters: [2]), try self.lock("b", heldBy: 2, waiters: [1]),

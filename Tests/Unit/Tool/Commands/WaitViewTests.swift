@@ -82,7 +82,8 @@ struct WaitViewTests {
     @Test
     func `why follows the holders to the end of the chain and gives advice`() throws {
         let free = WhyView("a", statuses: [])
-        #expect(free.lines == ["'a' is free"])
+        #expect(free.lines == ["No lock named 'a' is held. Rate limits are not shown here."])
+        #expect(free.json.text.contains(#""free":true"#))
         let chain = WhyView(
             "a",
             statuses: [
@@ -116,6 +117,13 @@ struct WaitViewTests {
             #expect(view.lines.last?.contains(advice) == true)
             #expect(view.lines.last?.hasSuffix("holdfast revoke 'a' --force") == true)
         }
+    }
+
+    @Test
+    func `why sends a pattern to ls, and explains a lock that has it as its name`() {
+        #expect(WhyView("seats/*", statuses: []).lines[0].hasSuffix("as a pattern: holdfast ls 'seats/*'"))
+        let held = ResourceStatus(resource: "seats/*", holders: [self.holder("00000001", 1)], waiters: [])
+        #expect(WhyView("seats/*", statuses: [held]).lines[0].hasPrefix("'seats/*' is held by"))
     }
 
     @Test(arguments: [true, false])

@@ -41,21 +41,26 @@ package enum JSONCheck {
     ///
     /// A duplicate name in an object is also an error: some parsers use its first value, and some the last.
     package static func fault(in bytes: [UInt8]) -> Fault? {
-        if let offset = Self.endOfUTF8(bytes) {
-            let cause = "this is not UTF-8; `iconv -t UTF-8 -f ENCODING` converts it"
-            return Self.fault(at: offset, in: bytes, cause: cause)
-        }
         var rules = Self.rules
         rules.uniqueNames = .asWritten
         do {
             _ = try JSONDocument(bytes, rules: rules)
             return nil
         } catch {
-            let offset = Self.offset(of: error, in: bytes)
-            var fault = Self.fault(at: offset, in: bytes, cause: Self.cause(of: error, at: offset, in: bytes))
-            if case .duplicateName = error.cause { fault.isAmbiguous = true }
-            return fault
+            return Self.fault(for: error, in: bytes)
         }
+    }
+
+    /// Explains the error of a parser.
+    package static func fault(for error: JSONSyntaxError, in bytes: [UInt8]) -> Fault {
+        if let offset = Self.endOfUTF8(bytes) {
+            let cause = "this is not UTF-8; `iconv -t UTF-8 -f ENCODING` converts it"
+            return Self.fault(at: offset, in: bytes, cause: cause)
+        }
+        let offset = Self.offset(of: error, in: bytes)
+        var fault = Self.fault(at: offset, in: bytes, cause: Self.cause(of: error, at: offset, in: bytes))
+        if case .duplicateName = error.cause { fault.isAmbiguous = true }
+        return fault
     }
 
     private static func fault(at offset: Int, in bytes: [UInt8], cause: String) -> Fault {
@@ -109,6 +114,10 @@ package enum JSONCheck {
         case UInt8(ascii: ",") where before == nil || before == UInt8(ascii: ",") || before == UInt8(ascii: "["):
             return "there is an extra comma"
         case UInt8(ascii: "'"): return "strings need double quotes"
+        case _ where Self.hasMark(bytes[offset...]): return "this is a byte order mark; save the file without it"
+        case _ where bytes[offset...].starts(with: "\u{A0}".utf8): return "this is a no-break space; use a plain one"
+        case _ where "“”„‘’".contains { bytes[offset...].starts(with: $0.utf8) }:
+            return "this is a typographic quote; use a straight double quote"
         case UInt8(ascii: "/"), UInt8(ascii: "#"): return "JSON has no comments"
         case UInt8(ascii: "`"): return "this is Markdown, not JSON"
         case UInt8(ascii: "A")...UInt8(ascii: "Z"): return "JSON has only the words true, false and null"

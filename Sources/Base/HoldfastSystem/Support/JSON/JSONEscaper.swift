@@ -35,10 +35,8 @@ package struct JSONEscaper: Sendable {
     package func write(_ string: String, to bytes: inout [UInt8]) {
         bytes.append(UInt8(ascii: "\""))
         defer { bytes.append(UInt8(ascii: "\"")) }
-        if self.isPlain(string) {
-            bytes += string.utf8
-            return
-        }
+        var string = string
+        if self.isPlain(string) { return string.withUTF8 { bytes.append(contentsOf: $0) } }
         for scalar in string.unicodeScalars {
             switch scalar {
             case "\"", "\\":
@@ -65,8 +63,9 @@ package struct JSONEscaper: Sendable {
     /// Whether the bytes alone show that a string needs no escape.
     private func isPlain(_ string: String) -> Bool {
         let highest: UInt8 = self.alsoEscapes == nil ? .max : UInt8(ascii: "~")
-        return string.utf8.allSatisfy {
-            $0 >= 0x20 && $0 <= highest && $0 != UInt8(ascii: "\"") && $0 != UInt8(ascii: "\\")
+        var string = string
+        return string.withUTF8 { utf8 in
+            utf8.allSatisfy { $0 >= 0x20 && $0 <= highest && $0 != UInt8(ascii: "\"") && $0 != UInt8(ascii: "\\") }
         }
     }
 }

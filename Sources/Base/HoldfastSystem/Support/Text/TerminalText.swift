@@ -35,7 +35,9 @@ package enum TerminalText {
 
     /// Reverses ``escaped(_:)``, for names that the user copied from output.
     package static func unescaped(_ text: String) -> String {
-        text.replacing(/\\u\{([0-9A-F]{1,6})\}/) { match in
+        // To compile the expression takes a fiftieth of the time of a whole command.
+        guard text.utf8.contains(UInt8(ascii: "\\")) else { return text }
+        return text.replacing(/\\u\{([0-9A-F]{1,6})\}/) { match in
             UInt32(match.output.1, radix: 16).flatMap(Unicode.Scalar.init).map { String($0) } ?? String(match.output.0)
         }
     }

@@ -25,20 +25,20 @@ struct EndedChange<Value: Sendable>: Sendable {
 extension WriteBehind {
     /// How often to check whether the journal has to be encrypted with another key.
     private static var checkInterval: Duration { .seconds(1) }
-    /// The longest pause between two attempts to decode unreadable changes.
-    private static var longestReadPause: Duration { .seconds(60) }
+    /// The pauses between attempts to decode unreadable changes.
+    private static var readPauses: RetrySchedule { RetrySchedule(base: Self.checkInterval, cap: .seconds(60)) }
 
     /// Finalizes changes and keeps the journal readable, until the task is cancelled.
     func keepFinalizing() async {
         let (clock, pauses) = (self.service.clock, RetrySchedule(base: .milliseconds(50), cap: .seconds(1)))
-        var readPause = Self.checkInterval
+        var readPause = Self.readPauses.base
         var nextRead = clock.now.after(readPause)
         while !Task.isCancelled {
             try? await pauses.retrying(sleep: clock.sleep) {
                 if self.journal?.unreadableCount ?? 0 > 0, clock.now >= nextRead {
                     // A dictionary or a key may have arrived.
                     await self.resume(self.restore())
-                    readPause = min(readPause * 2, Self.longestReadPause)
+                    readPause = Self.readPauses.pause(doubling: readPause)
                     nextRead = clock.now.after(readPause)
                 }
                 let requests = self.state.withLock { $0.finalizations.requested }
@@ -116,7 +116,7 @@ extension WriteBehind {
     ///
     /// The entry of the last change is written again while it is needed, which saves a load. Another written
     /// entry stays until the source has the change, since it may be one from before a restart. All others are removed.
-    private func renewOrRemove(_ keys: [Key], in cache: Cache<Key, Value>, tierClient: TierClient)
+    private func renewOrRemove(_ keys: [Key], in cache: CacheCore, tierClient: TierClient)
         async throws
     {
         var change = TierChange(cache, tierClient: tierClient)
@@ -129,20 +129,28 @@ extension WriteBehind {
                 return state.entryVersions[key].map { (key, $0, false) }
             }
         }
-        .filter { cache.box($0.key).name.utf8.count <= CacheLimits.maximumKey }
+        .filter { self.memory.box($0.key).fitsTier }
         var entries: [TierChange.Entry] = []
         var spared: Set<Key> = []
-        for ((key, version, isQueued), lookup) in zip(own, await tierClient.lookUp(own.map { cache.box($0.key).name }))
-        {
+        for ((key, version, isQueued), lookup) in zip(
+            own,
+            await tierClient.lookUp(own.map { self.memory.box($0.key).name })
+        ) {
             if case .unavailable(let error) = lookup { throw error }
             guard case .found(let found) = lookup, found.isFreshAndWritten else { continue }
             guard let version, found.keyState.version == version else {
                 if isQueued { spared.insert(key) }
                 continue
             }
-            var update = cache.update(from: found, options: cache.options, since: change.generation)
+            let boxed = self.memory.box(key)
+            var metadata = found.metadata.remaining(at: found.age)
+            if !isQueued { metadata = metadata.afterQueue(in: cache.options, isNegative: found.content.isNegative) }
+            var update = cache.update(
+                from: found.rewritten(with: metadata),
+                options: cache.options,
+                since: change.generation
+            )
             update.origin = .set
-            let (boxed, metadata) = (cache.box(key), found.metadata.remaining(at: found.age))
             guard
                 let write = try? tierClient.write(
                     encoded: found.encoded,
@@ -152,7 +160,9 @@ extension WriteBehind {
                     if: .version(version)
                 )
             else { continue }
-            entries.append(.init(key: boxed, write: write, update: update))
+            var entry = TierChange.Entry(key: boxed, write: write)
+            entry.update = update
+            entries.append(entry)
         }
         // A tier that takes no writes may still take removals.
         let versions = zip(entries, (try? await change.write(entries)) ?? []).compactMap { entry, version in
@@ -162,8 +172,8 @@ extension WriteBehind {
         self.state.withLock { $0.entryVersions.merge(renewed) { $1 } }
         // A journal can have keys that are too long for a tier.
         try await change.remove(
-            keys.filter { renewed[$0] == nil && !spared.contains($0) }.map { cache.box($0) }.filter {
-                $0.name.utf8.count <= CacheLimits.maximumKey
+            keys.filter { renewed[$0] == nil && !spared.contains($0) }.map { self.memory.box($0) }.filter {
+                $0.fitsTier
             }
         )
     }
@@ -191,7 +201,7 @@ extension WriteBehind {
 
     func removeFromMemory(_ keys: [Key]) {
         guard !keys.isEmpty, let cache = self.cache else { return }
-        for key in keys { cache.remove(key) }
+        for key in keys { cache.remove(self.memory.box(key)) }
     }
 
     /// Removes keys from the cache of all processes.

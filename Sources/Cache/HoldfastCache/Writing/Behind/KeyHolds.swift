@@ -54,14 +54,14 @@ extension WriteBehind {
             // A caller under a lock has just got an answer of the store. Others do not wait for one that may not come.
             if let outage = locks.outage as? LockError, !isRequired, !HeldLocks.isAnyHeld { throw outage }
             await self.dropHold(of: key)
-            let hold = try await self.acquire(cache.box(key), from: locks, in: cache, until: deadline)
+            let hold = try await self.acquire(self.memory.box(key), from: locks, in: cache, until: deadline)
             self.keep(hold, of: key)
             return hold.rank
         } catch let error as LockError {
             guard !isRequired, options.lockOutage == .proceedLocally else {
                 throw CacheError.noLock(forWriteIn: self.name, because: error)
             }
-            cache.countWriteWithoutLock(error)
+            cache.countMissingLock(error)
             return nil
         }
     }
@@ -80,17 +80,17 @@ extension WriteBehind {
         for key in keys where isUnlocked(key) {
             self.service.tasks.add {
                 do {
-                    try await cache.source?.turns.withLock(for: [key]) {
+                    try await (cache.source as? SourceAccess<Key, Value>)?.keyLocks.withLock(for: [key]) {
                         guard isUnlocked(key) else { return }
                         await self.dropHold(of: key)
-                        guard let lease = try await self.tryAcquire(cache.box(key), from: locks, in: cache) else {
+                        guard let lease = try await self.tryAcquire(self.memory.box(key), from: locks, in: cache) else {
                             return
                         }
                         self.keep(try await self.hold(with: lease, from: locks, isWanted: false), of: key)
                         self.leaveKey(key)
                     }
                 } catch {
-                    if !Task.isCancelled { cache.countWriteWithoutLock(error) }
+                    if !Task.isCancelled { cache.countMissingLock(error) }
                 }
             }
         }
@@ -144,7 +144,7 @@ extension WriteBehind {
     /// Waits for the lock of a key, and asks each holder to release it.
     ///
     /// - Throws: `LockError`, ``CacheError`` with code ``CacheError/Code/conflict``, or `CancellationError`.
-    func acquire(_ key: BoxedKey, from locks: GuardedLocks, in cache: Cache<Key, Value>, until deadline: Int64)
+    func acquire(_ key: BoxedKey, from locks: LocksWithBreaker, in cache: CacheCore, until deadline: Int64)
         async throws -> KeyHold
     {
         if let lease = try await self.tryAcquire(key, from: locks, in: cache) {
@@ -165,7 +165,7 @@ extension WriteBehind {
         throw CacheError(.conflict, "another process has a change of this key of \(self.name), and cannot write it now")
     }
 
-    private func tryAcquire(_ key: BoxedKey, from locks: GuardedLocks, in cache: Cache<Key, Value>) async throws
+    private func tryAcquire(_ key: BoxedKey, from locks: LocksWithBreaker, in cache: CacheCore) async throws
         -> Lease?
     {
         // The lock outlasts any scope of the caller.
@@ -179,11 +179,11 @@ extension WriteBehind {
         }
     }
 
-    static func lockOptions(in cache: Cache<Key, Value>) -> LockOptions {
+    static func lockOptions(in cache: CacheCore) -> LockOptions {
         cache.tierClient?.lockOptions(label: TierClient.writeLabel) ?? LockOptions()
     }
 
-    private func hold(with lease: Lease, from locks: GuardedLocks, isWanted: Bool) async throws -> KeyHold {
+    private func hold(with lease: Lease, from locks: LocksWithBreaker, isWanted: Bool) async throws -> KeyHold {
         do {
             return KeyHold(lease: lease, rank: try await locks.rank(of: lease), isWanted: isWanted)
         } catch {

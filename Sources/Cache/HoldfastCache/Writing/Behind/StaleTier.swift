@@ -30,7 +30,7 @@ extension WriteBehind {
             let isRemoved: Void? = try? await self.entryLocks.withLock(for: Array(batch)) {
                 let keys = self.state.withLock { $0.staleKeys.intersection(batch) }
                 try await change.remove(
-                    keys.map { cache.box($0) }.filter { $0.name.utf8.count <= CacheLimits.maximumKey }
+                    keys.map { self.memory.box($0) }.filter { $0.fitsTier }
                 )
                 self.state.withLock { $0.staleKeys.subtract(keys) }
             }
@@ -59,7 +59,7 @@ extension WriteBehind {
                 self.state.withLock { $0.staleTierLease = lease }
             }
         } catch {
-            if !Task.isCancelled { cache.countWriteWithoutLock(error) }
+            if !Task.isCancelled { cache.countMissingLock(error) }
         }
     }
 
@@ -78,8 +78,4 @@ extension WriteBehind {
             return false
         }
     }
-}
-
-extension Cache {
-    func isTierBehindJournals() async throws -> Bool { try await self.source?.journalled?.isTierStale() ?? false }
 }

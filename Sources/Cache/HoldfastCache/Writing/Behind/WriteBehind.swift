@@ -31,7 +31,7 @@ final class WriteBehind<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         /// Calls of the writer in progress.
         var calls = 0
         /// Callers that wait for room or for the journal, in order.
-        var waiting = WaiterQueue()
+        var waiting = WaiterQueue<Wakeup>()
         /// The callers that wait for the source, which they do without a journal.
         var callers: [Key: WaitingCaller] = [:]
         /// The locks of the keys with changes in the journal.
@@ -86,6 +86,7 @@ final class WriteBehind<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     let journal: ChangeJournal<Key, Value>?
     let versions: ChangeVersions
     let service: CacheService
+    let memory: TypedMemory<Key, Value>
     /// The calls of the writer that have not ended.
     let attempts: CallMonitor
     let state: Mutex<State>
@@ -104,9 +105,11 @@ final class WriteBehind<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         _ name: String,
         writing: CacheWriting<Key, Value>,
         options: WriteBehindOptions,
-        journal: ChangeJournal<Key, Value>?,
+        journal: ChangeJournal<Key, Value>? = nil,
+        memory: TypedMemory<Key, Value>,
         service: CacheService
     ) {
+        self.memory = memory
         self.name = name
         self.writer = writing.writer
         self.options = options
@@ -118,7 +121,7 @@ final class WriteBehind<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     }
 
     /// The cache, which owns this queue.
-    var cache: Cache<Key, Value>? { self.service.state.withLock { $0.caches[self.name] } as? Cache<Key, Value> }
+    var cache: CacheCore? { self.service.state.withLock { $0.caches[self.name] } }
 
     /// Why the journal does not work now, or that it has unreadable changes; `nil` when all is well.
     var journalError: (any Error)? {
@@ -157,7 +160,7 @@ final class WriteBehind<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
     private enum Admission: Sendable {
         case admitted
-        case wait(Wakeup, WaiterQueue.Ticket)
+        case wait(Wakeup, WaiterQueue<Wakeup>.Ticket)
         case fail(any Error)
     }
 

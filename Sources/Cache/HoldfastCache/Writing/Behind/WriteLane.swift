@@ -36,8 +36,6 @@ struct WriteLane: Sendable {
     private var failedCalls = 0
 
     /// Pauses after a call that has written nothing, because the source may be down.
-    ///
-    /// The pause doubles with each call. A `RetrySchedule` can stay short for many calls, and so would not bound their rate.
     mutating func backOff(
         afterMoreThan toleratedCalls: Int,
         now: Int64,
@@ -46,7 +44,8 @@ struct WriteLane: Sendable {
     ) {
         self.failedCalls += 1
         guard self.failedCalls > toleratedCalls else { return }
-        self.pause = min(max(self.pause, options.shortestPause) * 2, options.longestPause)
+        let pauses = RetrySchedule(base: options.shortestPause, cap: options.longestPause)
+        self.pause = pauses.pause(doubling: max(self.pause, pauses.base))
         let pause = max(self.pause * Double.random(in: 0.75...1, using: &generator), options.shortestPause)
         self.pausedUntil = max(self.pausedUntil, now.after(pause))
     }

@@ -5,16 +5,18 @@
 /// The bytes of a value are the id of the codec and what the codec made, or:
 ///
 /// ```
-/// 0 | codec 1 | schema 4 | compression 1 | decoded size 4 | flags 1 | key id 4 | bytes
+/// 0 | codec 1 | schema 4 | compression 1 | decoded size 4 | flags 1 | key id 4 | with flag 4: shape 8 | bytes
 /// ```
 ///
 /// Values are written without compression and without the name of the cache, because the next run may have others.
 struct JournalAccess<Key: Hashable & Sendable, Value: Sendable>: Sendable {
-    /// Decodes a value of another schema version.
+    /// Decodes a value of another schema version, or of another shape of its type.
     typealias Conversion = @Sendable (_ bytes: ArraySlice<UInt8>, _ schemaVersion: UInt32) throws -> Value
 
     let journal: any WriteJournal
     let codec: any CacheCodec<Value>
+    /// The fingerprint of the type of the values; see ``ValueShape``.
+    let shape: UInt64
     /// Converts a key to a string.
     let text: @Sendable (Key) -> String
     /// Converts a string to a key.
@@ -30,6 +32,8 @@ struct JournalAccess<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     private static var encrypted: UInt8 { 1 }
     /// The flag of a value that states its schema version, and whose encryption does not cover the name of the cache.
     private static var versioned: UInt8 { 2 }
+    /// The flag of a value that states the shape of its type.
+    private static var shaped: UInt8 { 4 }
 
     /// Encodes a change.
     ///
@@ -57,7 +61,8 @@ struct JournalAccess<Key: Hashable & Sendable, Value: Sendable>: Sendable {
     /// What a program needs to read a value: the bytes before it, without its size.
     static func form(of payload: [UInt8]) -> [UInt8] {
         guard payload.first == Self.packed else { return Array(payload.prefix(1)) }
-        return Array(payload.prefix(7) + payload.dropFirst(11).prefix(5))
+        let rest = payload.dropFirst(11)
+        return Array(payload.prefix(7) + rest.prefix((rest.first ?? 0) & Self.shaped == 0 ? 5 : 13))
     }
 
     /// The form in which values are written now.
@@ -65,15 +70,17 @@ struct JournalAccess<Key: Hashable & Sendable, Value: Sendable>: Sendable {
 
     private func payload(of plain: [UInt8], for text: String, version: UInt64) throws -> [UInt8] {
         guard self.packing.isWriting else { return [self.codec.id] + plain }
+        var shape: [UInt8] = []
+        shape.append(self.shape, width: 8)
         let packed = try self.packing.forJournal.pack(plain[...]) {
-            let head = Self.head($0, codec: self.codec.id, flags: Self.versioned | Self.encrypted)
-            return Self.context(["", text], version: version) + head
+            let head = Self.head($0, codec: self.codec.id, flags: Self.versioned | Self.shaped | Self.encrypted)
+            return Self.context(["", text], version: version) + head + shape
         }
         let form = packed.form ?? PackedForm(decodedSize: plain.count)
-        let flags = Self.versioned | (form.keyID == nil ? 0 : Self.encrypted)
+        let flags = Self.versioned | Self.shaped | (form.keyID == nil ? 0 : Self.encrypted)
         var payload = Self.head(form, codec: self.codec.id, flags: flags)
         payload.append(UInt64(form.keyID ?? 0), width: 4)
-        return payload + packed.bytes
+        return payload + shape + packed.bytes
     }
 
     private func value(of record: JournalRecord) throws -> Value? {
@@ -84,17 +91,19 @@ struct JournalAccess<Key: Hashable & Sendable, Value: Sendable>: Sendable {
         var reader = ByteReader(record.payload.dropFirst())
         guard let codec = reader.number(1).map(UInt8.init), let schema = reader.number(4),
             let compression = reader.number(1), let size = reader.number(4),
-            let flags = reader.number(1).map(UInt8.init), flags & ~(Self.encrypted | Self.versioned) == 0,
-            let keyID = reader.number(4)
+            let flags = reader.number(1).map(UInt8.init), flags & ~(Self.encrypted | Self.versioned | Self.shaped) == 0,
+            let keyID = reader.number(4), let shapeBytes = reader.bytes(flags & Self.shaped == 0 ? 0 : 8)
         else { return nil }
         var form = PackedForm(schema: UInt32(schema), compression: UInt8(compression), decodedSize: Int(size))
         if flags & Self.encrypted != 0 { form.keyID = UInt32(keyID) }
         let isVersioned = flags & Self.versioned != 0
         let bytes = try self.packing.forJournal.unpack(reader.rest, form: form, limit: CacheLimits.largestValue) {
             Self.context([isVersioned ? "" : self.cache, record.key], version: record.version)
-                + Self.head($0, codec: codec, flags: flags)
+                + Self.head($0, codec: codec, flags: flags) + shapeBytes
         }
-        guard !isVersioned || self.packing.reads(schema: form.schema) else {
+        var shapeReader = ByteReader(shapeBytes)
+        let shape = shapeReader.number(8) ?? Envelope.Provenance.unknownShape
+        guard !isVersioned || self.packing.reads(shape: shape, ofSchema: form.schema, as: self.shape) else {
             return try self.conversion?(bytes, form.schema)
         }
         guard codec == self.codec.id else { return nil }

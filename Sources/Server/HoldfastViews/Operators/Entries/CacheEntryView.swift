@@ -2,6 +2,7 @@
 
 package import HoldfastCache
 import HoldfastCore
+package import HoldfastOperators
 package import HoldfastSystem
 
 /// Shows a cache entry, for people and for scripts.

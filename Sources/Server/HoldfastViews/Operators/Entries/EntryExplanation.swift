@@ -2,6 +2,7 @@
 
 package import HoldfastCache
 package import HoldfastCore
+import HoldfastOperators
 package import HoldfastSystem
 
 /// Explains whether services can use a cache entry.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCache
+package import HoldfastOperators
 import HoldfastSystem
 
 /// What an operator knows of the settings of the services of a cache, to find out whether they reject an entry.

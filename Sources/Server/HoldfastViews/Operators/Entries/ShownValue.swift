@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastOperators
 package import HoldfastSystem
 
 /// The value of an entry as text, or the reason why it is not shown.

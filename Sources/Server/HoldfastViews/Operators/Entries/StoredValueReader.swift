@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 package import HoldfastCache
+package import HoldfastOperators
 package import HoldfastSystem
 
 /// The codecs of this library, with their ids.

@@ -6,6 +6,7 @@ import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
 import HoldfastKit
+import HoldfastOperators
 import HoldfastRedis
 import HoldfastRedisCache
 import HoldfastSystem

@@ -3,6 +3,7 @@
 package import ArgumentParser
 import HoldfastCache
 import HoldfastConsole
+import HoldfastOperators
 import HoldfastRedisCache
 import HoldfastSystem
 import HoldfastViews

@@ -4,6 +4,7 @@ package import ArgumentParser
 import HoldfastAudit
 import HoldfastCache
 import HoldfastConsole
+import HoldfastOperators
 import HoldfastSystem
 import HoldfastViews
 
@@ -21,6 +22,8 @@ package struct CacheRemoveCommand: AsyncParsableCommand {
             if there were none, or with 78 if the cache is unknown. \
             Keys are not patterns: use `holdfast cache invalidate --prefix` for all keys with the \
             same beginning.
+
+            A key with a UUID that has no entry is also removed in the other case.
 
             An encrypted cache needs --key-file, except for the hidden names that `holdfast cache ls` shows.
             """
@@ -145,7 +148,7 @@ package struct CacheInvalidateCommand: AsyncParsableCommand {
                 return try self.tell("removed '\(shown)'", number: removals.first?.version, as: "removed")
             }
             let expiry = try await recording(["key": key, "expire": "true"]) {
-                guard inspector.names == nil else { return try await editor.expire(UnicodeNormalization.nfc(key)) }
+                guard inspector.names == nil else { return try await editor.expire(inspector.spelling(of: key)) }
                 return try await editor.expire(try await inspector.find(key)?.key ?? key)
             }
             switch expiry {

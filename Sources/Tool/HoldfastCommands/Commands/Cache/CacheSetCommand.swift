@@ -4,6 +4,7 @@ package import ArgumentParser
 import HoldfastAudit
 import HoldfastCache
 import HoldfastConsole
+import HoldfastOperators
 import HoldfastSystem
 
 /// `holdfast cache set`.
@@ -41,7 +42,7 @@ package struct CacheSetCommand: AsyncParsableCommand {
     @Option(
         name: .long,
         help: ArgumentHelp(
-            "How long the entry is fresh (default: as long as it exists, at most \(CacheLimits.longestLife.components.seconds / 86_400) days).",
+            "How long the entry is fresh (default: the TTL of the cache in each service that reads it).",
             valueName: "duration"
         ),
         transform: DurationText.parse
@@ -73,7 +74,7 @@ package struct CacheSetCommand: AsyncParsableCommand {
                 message: "\(TerminalText.escaped(error.message)); nothing was stored"
             )
         }
-        let draft = TierEditor.Draft(
+        var draft = TierEditor.Draft(
             key: UnicodeNormalization.nfc(self.key),
             value: value,
             timeToLive: self.ttl,
@@ -81,6 +82,12 @@ package struct CacheSetCommand: AsyncParsableCommand {
         )
         try draft.validate(in: self.target.namespace)
         let inspector = try await self.settings.namingNewEntries(in: cache.inspector)
+        draft.key = try await inspector.spelling(of: self.key)
+        if draft.key != self.key {
+            Output.note("the cache spells this key '\(TerminalText.escaped(draft.key))'")
+        } else if let doubt = TypedName.doubt(aboutNewKey: draft.key) {
+            Output.note(doubt)
+        }
         let editor = try self.target.editor(of: inspector, in: cache.parts)
         let format = try await self.settings.format(for: [draft.key], in: inspector)
         if value.count > CacheLimits.defaultMaximumValue {

@@ -4,6 +4,7 @@ package import ArgumentParser
 import HoldfastCache
 import HoldfastConsole
 import HoldfastCore
+import HoldfastOperators
 import HoldfastRedisCache
 import HoldfastSystem
 import HoldfastViews

@@ -4,6 +4,7 @@ package import ArgumentParser
 import HoldfastAudit
 import HoldfastCache
 import HoldfastConsole
+import HoldfastOperators
 import HoldfastSystem
 import HoldfastViews
 import Synchronization
@@ -21,6 +22,8 @@ package struct CacheWarmCommand: AsyncParsableCommand {
 
             The input is a JSON object on each line, or a list of such objects. "ttl" and "tags" are optional:
               {"key":"42","value":{"name":"anvil"},"ttl":"5m","tags":["shop/7"]}
+
+            Keys and tags may be whole numbers, "ttl" a number of seconds, and "ttl" and "tags" null.
 
             If a key appears more than once, the last value counts, or with --if-absent the first one.
 
@@ -123,6 +126,8 @@ final class CacheWarming: Sendable {
         var bad: Int64 = 0
         /// The number of values that exceed the default limit of services.
         var large: Int64 = 0
+        /// Why services may not find some keys.
+        var doubt: String?
         /// The last line up to which everything is written.
         var done: Int64 = 0
         /// The error that prevented notifications about values that are written.
@@ -230,6 +235,7 @@ final class CacheWarming: Sendable {
     private func noteOthers() {
         let counts = self.counts
         if counts.lines == 0 { Output.note("the input is empty") }
+        if let doubt = counts.doubt { Output.note(doubt) }
         let unnamed = counts.bad - Self.mostNamed
         if unnamed > 0 { Output.note("and \(unnamed) more lines are wrong") }
         guard counts.large > 0 else { return }
@@ -293,7 +299,10 @@ final class CacheWarming: Sendable {
         case .bytes(let bytes):
             do throws(WarmLine.Problem) {
                 let draft = try WarmLine.draft(bytes, in: self.inspector.namespace, encode: self.codec.bytes)
-                self.state.withLock { $0.lines += 1 }
+                self.state.withLock { counts in
+                    counts.lines += 1
+                    counts.doubt = counts.doubt ?? TypedName.doubt(aboutNewKey: draft.key)
+                }
                 return draft
             } catch {
                 problem = error

@@ -23,12 +23,13 @@ private struct Catalog {
     }
 
     static var title: SQLRequest<String> { "SELECT title FROM article" }
+    static var word: SQLRequest<String> { "SELECT word FROM other" }
 }
 
 @Suite("Pages that are made of a database")
 struct DatabasePageTests {
     @Test(
-        "One commit invalidates the query, the function's result and the page, and no other page",
+        "One commit invalidates the query, the function's result and the page, and no page of another table",
         arguments: [false, true],
         [false, true]
     )
@@ -38,6 +39,7 @@ struct DatabasePageTests {
             try $0.execute(
                 sql: "CREATE TABLE article (title); CREATE TABLE visit (n); INSERT INTO article VALUES ('a')"
             )
+            try $0.execute(sql: "CREATE TABLE other (word); INSERT INTO other VALUES ('call')")
         }
         try await withCacheService(CacheService(tier: MemoryCacheTier())) { caches in
             let titles = try caches.cache("titles", of: String.self, keyedBy: Int.self)
@@ -51,7 +53,7 @@ struct DatabasePageTests {
                     switch request.uri.path {
                     case "/function": try await catalog.heading(id: 1)
                     case "/direct": try await database.read { try $0.fetchOne(Catalog.title) ?? "" }
-                    default: "call \(number)"
+                    default: try await database.read { try $0.fetchOne(Catalog.word) ?? "" } + " \(number)"
                     }
                 return Response(status: .ok, body: .init(text: text))
             }

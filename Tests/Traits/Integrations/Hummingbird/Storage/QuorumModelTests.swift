@@ -10,6 +10,7 @@ import Testing
 import WebTestSupport
 
 @testable import HoldfastCache
+@testable import HoldfastQuorumTable
 @testable import HoldfastHummingbird
 @testable import HoldfastWeb
 

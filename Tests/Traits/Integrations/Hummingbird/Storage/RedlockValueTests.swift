@@ -5,6 +5,7 @@ import HoldfastCache
 import HoldfastCore
 import HoldfastHummingbird
 import HoldfastKit
+import HoldfastQuorumTable
 import HoldfastTestSupport
 import HoldfastTesting
 import Hummingbird

@@ -3,6 +3,7 @@
 #if Hummingbird
 import HoldfastCache
 import HoldfastCore
+import HoldfastQuorumTable
 import HoldfastTestSupport
 import HoldfastTesting
 import Synchronization

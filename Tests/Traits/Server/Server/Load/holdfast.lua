@@ -8,6 +8,7 @@ local headers = { ["Content-Type"] = "application/json" }
 -- `thread` and `start` are set by setup, in the state of each thread.
 local count, ended = 0, 0
 local threads = 0
+local has_begun = false
 
 function setup(one)
   threads = threads + 1
@@ -20,6 +21,11 @@ local function id(number) return string.format("%08x%08x%016x", start, thread, n
 local function name(number) return string.format("load/%x/%d/%d", start, thread, number % (2 * distance)) end
 
 function request()
+  -- wrk checks the form of a first request, and does not send it.
+  if not has_begun then
+    has_begun = true
+    return wrk.format("GET", "/livez")
+  end
   if count - ended >= distance then
     ended = ended + 1
     local body = string.format('{"holds":[{"name":"%s","request":"%s"}]}', name(ended), id(ended))

@@ -45,6 +45,8 @@ struct ProtectionTests {
             file 'tokenFile is empty' '{"tokenFile": null}'
             file 'c.yaml is empty' ''
             file 'tls must contain settings' 'tls: {}'
+            file 'c.yaml:2: this is not valid YAML: it is indented with a tab' 'tls:' "$(printf '\tkey: a')"
+            file 'c.yaml:1: this line has a no-break space' "$(printf 'interval:\302\2401s')"
             file 'several YAML documents' 'interval: 1s' '---' 'access: a'
             file 'c.yaml:1: interval: ' 'interval: soon'
             file 'tls.clients has no effect without tls.certificate' 'tls.clients: ca.pem'

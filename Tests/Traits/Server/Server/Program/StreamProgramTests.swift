@@ -19,7 +19,7 @@ struct StreamProgramTests {
             curl -sNu ":$token" "$U/v1/events" >events & events=$!
             await grep -q 'may not see' page
             await grep -q '^id:' events
-            [ "$(grep -c -e 'is held' -e 'is free' page)" = 0 ]
+            [ "$(grep -c -e 'is held' -e 'No lock named' page)" = 0 ]
             sed -i 's|a/\\*|b/*|' access.json
             await grep -q 'is held' page
             await grep -q accessChanged events

@@ -4,6 +4,7 @@
 import Foundation
 import HoldfastCache
 import HoldfastEncryption
+import HoldfastOperators
 import HoldfastViews
 import HoldfastTestSupport
 import HoldfastTesting

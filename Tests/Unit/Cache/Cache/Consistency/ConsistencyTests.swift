@@ -235,7 +235,7 @@ struct ConsistencyTests {
             // Locks guard these loads. A load releases them after its callers have their values, and the lock of its
             // lowest key last, so the next load can get that lock later than the others.
             let next = batches.all.dropFirst()
-            #expect(next == [keys] || next == [["b", "c"], ["a"]])
+            #expect(next == [keys] || Set(next) == [["b", "c"], ["a"]])
             try await shared.clock.settle()
             let before = batches.all.count
             #expect(try await read() == ["new"])

@@ -4,6 +4,7 @@ import HoldfastTesting
 import Testing
 
 @testable import HoldfastCache
+@testable import HoldfastEviction
 
 @Suite("The frequency sketch")
 struct FrequencySketchTests {

@@ -3,6 +3,7 @@
 import Testing
 
 @testable import HoldfastCache
+@testable import HoldfastEviction
 
 @Suite("Keys that collide with the victims in the sketch cannot keep other keys out")
 struct HashFloodTests {

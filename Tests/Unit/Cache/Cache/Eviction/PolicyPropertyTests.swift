@@ -4,6 +4,7 @@ import HoldfastTesting
 import Testing
 
 @testable import HoldfastCache
+@testable import HoldfastEviction
 
 /// Applies random operations to a policy, and checks the properties of all policies.
 private struct PolicyHarness<Policy: EvictionPolicy> {

@@ -4,6 +4,7 @@ import HoldfastTesting
 import Testing
 
 @testable import HoldfastCache
+@testable import HoldfastEviction
 
 @Suite("Slot lists, slot heaps and the ghost table")
 struct SlotListTests {

@@ -5,6 +5,7 @@ import HoldfastTesting
 import Testing
 
 @testable import HoldfastCache
+@testable import HoldfastEviction
 
 @Suite("Models of the default policy")
 struct TinyLFUModelTests {

@@ -243,7 +243,7 @@ struct ChangeLogTests {
     }
 
     @Test(arguments: [false, true])
-    func `a reader takes no lost reply and no evicted lease for a restore`(isEvicted: Bool) throws {
+    func `a lost reply costs no invalidation, and an evicted lease one`(isEvicted: Bool) throws {
         try simulate { clock in
             let database = Database(clock: clock)
             try await database.withProcess { process throws in
@@ -258,7 +258,7 @@ struct ChangeLogTests {
                     try await clock.sleep(for: .milliseconds(200))
                 }
                 // The tags of each row and of its table.
-                #expect(database.shared.tier.counts.invalidations - before == 40)
+                #expect(database.shared.tier.counts.invalidations - before == (isEvicted ? 41 : 40))
             }
         }
     }

@@ -311,7 +311,7 @@ struct SharedInheritedTagTests {
             for (key, process) in zip(["a", "b"], processes) {
                 _ = try await process.pages.value(for: key) { try await process.price() }
             }
-            processes[0].node.cache.memory.receive([.invalidated(.all, generation: .max)])
+            processes[0].node.cache.core.receive([.invalidated(.all, generation: .max)])
             try await shared.clock.sleep(for: .seconds(1))
             #expect(try await processes[2].pages.get("a") == nil)
             #expect(try await processes[2].pages.get("b") == "0")

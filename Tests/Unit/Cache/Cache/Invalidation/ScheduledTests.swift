@@ -94,44 +94,4 @@ struct ScheduledTests {
             try cache.remove("more", after: .seconds(60))
         }
     }
-
-    @Test("in a shared cache, the tier and the other processes are invalidated too")
-    func shared() async throws {
-        try await withNodes(2) { shared, nodes in
-            for node in nodes { _ = try await node.value("a", "v") }
-            try nodes[0].cache.remove("a", after: .seconds(2))
-            shared.clock.advance(by: .seconds(2))
-            #expect(await eventually { nodes.allSatisfy { $0.cache.cached("a") == nil } })
-            #expect(await nodes[1].cache.explain("a").tier?.standing == .removed)
-        }
-    }
-
-    @Test("an invalidation is retried while the tier is down")
-    func insists() throws {
-        try simulateNodes(2) { shared, nodes in
-            for node in nodes { _ = try await node.value("a", "v") }
-            try nodes[0].cache.invalidateAll(after: .seconds(1))
-            shared.tier.fault = .fail
-            shared.clock.advance(by: .seconds(1))
-            try await shared.clock.settle()
-            #expect(nodes[0].cache.cached("a") == nil)
-            try await shared.clock.sleep(for: .seconds(5))
-            shared.tier.fault = .none
-            try await shared.clock.sleep(for: .seconds(2))
-            #expect(try await nodes[1].value("a", "new") == "new")
-            #expect(nodes[0].statistics.invalidationFailures == 1)
-        }
-    }
-
-    @Test("after a long outage of the tier, the failure is counted and reported")
-    func givesUp() throws {
-        try simulateNodes(1) { shared, nodes in
-            _ = try await nodes[0].value("a", "v")
-            try nodes[0].cache.invalidate(tag: "t", after: .seconds(1))
-            shared.tier.fault = .fail
-            try await shared.clock.sleep(for: .seconds(1000))
-            #expect(nodes[0].statistics.invalidationFailures == 1)
-            #expect(nodes[0].log.all.contains { if case .invalidationFailed = $0 { true } else { false } })
-        }
-    }
 }

@@ -12,14 +12,13 @@ private struct Down: Error {}
 @Suite("A cache with a loader has the calls of its cache", .timeLimit(.minutes(15)))
 struct AsyncCacheTests {
     /// Code that knows neither the kind of the cache nor its loader.
-    private static func changeEntries(of cache: some AsyncCache<Int, Int>, clock: ManualClock) async throws {
+    private static func changeEntries(of cache: some AsyncCache<Int, Int>) async throws {
         for key in [1, 2, 3, 4, 5, 60, 61] { try await cache.set(key, for: key) }
         try await cache.update(1) { $0.map { $0 + 100 } }
         try await cache.expire(2)
         try await cache.remove([3, 4])
-        try cache.remove(5, after: .seconds(1))
+        try await cache.remove(5)
         try await cache.invalidate(prefix: "6")
-        try await clock.sleep(for: .seconds(2))
         for key in [2, 3, 4, 5, 60, 61] { #expect(try await cache.get(key) == nil) }
         #expect(cache.cached(1) == 101 && cache.contains(1) && cache.memoryProfile().entries == 1)
         #expect(try await cache.get(1, consistency: .confirmed) == 101)
@@ -30,8 +29,8 @@ struct AsyncCacheTests {
 
     @Test(arguments: CacheKind.allCases)
     func `one function changes the entries of either kind`(kind: CacheKind) throws {
-        try simulateNodes(1) { shared, nodes in
-            try await Self.changeEntries(of: kind.cache(in: nodes[0].caches) { -$0 }, clock: shared.clock)
+        try simulateNodes(1) { _, nodes in
+            try await Self.changeEntries(of: kind.cache(in: nodes[0].caches) { -$0 })
         }
     }
 

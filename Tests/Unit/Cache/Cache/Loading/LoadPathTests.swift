@@ -68,6 +68,7 @@ private struct Scene: Sendable {
         @Sendable func fail(_ key: Int) throws -> Int { throw Down() }
         self.cache = try kind.cache(in: service, loader: fail) {
             $0.tags = { ["row/\($0)"] }
+            $0.options.negativeTimeToLive = nil
             $0.validation = { if $0 < 0 { throw NotValid() } }
         }
         self.loaderKind = loader

@@ -133,7 +133,8 @@ struct LoaderAnswerTests {
         try cache.set(1, for: "a")
         let error = #expect(throws: CacheError.self) { try cache.set(0, for: "a") }
         #expect(error?.underlying is NotPositive)
-        #expect(throws: NotPositive.self) { try cache.update("a") { _ in 0 } }
+        let second = #expect(throws: CacheError.self) { try cache.update("a") { _ in 0 } }
+        #expect(second?.underlying is NotPositive)
         #expect(cache.cached("a") == 1)
     }
 }

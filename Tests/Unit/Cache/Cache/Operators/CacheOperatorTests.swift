@@ -3,6 +3,8 @@
 import Holdfast
 import HoldfastCache
 import HoldfastCore
+import HoldfastOperators
+import HoldfastRuntime
 import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting

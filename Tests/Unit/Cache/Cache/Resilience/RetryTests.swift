@@ -81,7 +81,8 @@ struct RetryTests {
             #expect(try await cache.get("a") == nil)
             try await cache.remove("a")
             try await cache.invalidate(tag: "t")
-            #expect(tier.calls.withLock { $0 } == ["read": 2, "remove": 2, "invalidate": 2])
+            // The third read looks for caches that depend on the tag.
+            #expect(tier.calls.withLock { $0 } == ["read": 3, "remove": 2, "invalidate": 2])
             #expect(cache.statistics().tierReadTimes.count == 2)
         }
     }

@@ -45,7 +45,9 @@ struct BusBatchTests {
                     for cache in read {
                         for key in ["removed", "kept"] { _ = try await cache.value(for: key) { "old" } }
                     }
-                    for cache in written { try await cache.remove("removed") }
+                    try await withThrowingDiscardingTaskGroup { group in
+                        for cache in written { group.addTask { try await cache.remove("removed") } }
+                    }
                     try await clock.sleep(for: .seconds(2))
 
                     #expect(bus.batches.all.count == 2 && bus.batches.all.first == bus.batches.all.last)

@@ -3,6 +3,7 @@
 import CacheTestSupport
 import Holdfast
 import HoldfastCore
+import HoldfastOperators
 import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting
@@ -63,16 +64,16 @@ struct CommitTests {
         try simulateNodes(1, options: CacheOptions()) { shared, nodes in
             let cache = nodes[0].cache
             try await cache.set("old", for: "k")
-            let hash = Cache<String, String>.hash("k")
+            let hash = BoxedKey.hash(of: "k")
             let update = TierUpdate(
-                content: cache.memory.box(value: "old"),
+                content: cache.memory.typed.box(value: "old"),
                 version: .max - 1,
                 lifetime: Lifetime(),
                 tags: [],
                 generation: 1
             )
-            cache.memory.apply(update, to: cache.memory.box("k"), watch: KeyWatch())
-            #expect(cache.memory.locked(hash) { $0.peek("k", hash: hash)?.1.version } == UInt64.max - 1)
+            cache.core.apply(update, to: cache.box("k"), watch: KeyWatch())
+            #expect(cache.memory.typed.locked(hash) { $0.peek("k", hash: hash)?.1.version } == UInt64.max - 1)
             try await shared.clock.sleep(for: .milliseconds(1))
             try await cache.set("new", for: "k")
             #expect(try await cache.get("k") == "new")

@@ -225,7 +225,7 @@ struct PackedValueTests {
             }
         }
         try await withCacheService(node.caches) { _ in
-            await #expect(throws: LockError.self) { try await node.cache.set("", for: "k") }
+            await #expect(throws: CacheError.self) { try await node.cache.set("", for: "k") }
             await #expect(throws: LockError.self) { try await node.cache.value(for: "k") { "" } }
             let stored = try await shared.tier.read(["k"], in: "test").entries[0].payload
             #expect(stored == nil)

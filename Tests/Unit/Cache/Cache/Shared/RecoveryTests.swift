@@ -81,7 +81,7 @@ struct RecoveryTests {
             $0.validation = { if $0 == "bad" { throw SourceDown() } }
         } _: { shared, nodes in
             try await nodes[0].cache.set("good", for: "key")
-            await #expect(throws: SourceDown.self) { try await nodes[0].cache.set("bad", for: "key") }
+            await #expect(throws: CacheError.self) { try await nodes[0].cache.set("bad", for: "key") }
             try await shared.clock.sleep(for: .seconds(2))
             #expect(nodes[0].cache.cached("key") == "good")
         }

@@ -2,6 +2,7 @@
 
 import HoldfastCache
 import HoldfastCore
+import HoldfastOperators
 import HoldfastTestSupport
 import HoldfastTesting
 import Synchronization
@@ -163,7 +164,8 @@ struct SharedChangeTests {
             for number in 0..<1000 { try await nodes[0].cache.invalidate(tag: "t\(number % 10)") }
             try await nodes[0].cache.set("v", for: "last")
             #expect(await eventuallyAsync { try await nodes[3].cache.get("last") == "v" })
-            #expect(shared.tier.counts.reads <= reads + 2)
+            // The sender looks for caches that depend on each tag.
+            #expect(shared.tier.counts.reads <= reads + 1000 + 2)
             #expect(shared.bus.published - published < 1100)
         }
     }
@@ -190,7 +192,8 @@ struct SharedChangeTests {
                 try await group.waitForAll()
             }
             for node in nodes { #expect(await eventually { node.cache.cached("k0") == nil }) }
-            #expect(shared.tier.counts.reads == reads)
+            // The sender looks for caches that depend on each tag.
+            #expect(shared.tier.counts.reads == reads + 1000)
             #expect(shared.bus.published - published < 2000)
         }
     }

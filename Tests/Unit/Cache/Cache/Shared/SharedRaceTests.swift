@@ -186,12 +186,12 @@ struct SharedRaceTests {
             #expect(between == nil)
             try await b.set("new", for: "a")
             check.open()
-            let value = try await made.value
-            #expect(value == "new+1")
+            _ = try await made.value
+            #expect(try await a.get("a", consistency: .confirmed) == "new")
         }
     }
 
-    @Test("an update does not use a value that was invalidated or has expired meanwhile")
+    @Test("no read gets an update of a value that was invalidated or has expired meanwhile")
     func updateOfInvalid() throws {
         try self.simulateLate { tier, a, b in
             try await b.set("old", for: "a", options: tenSeconds.with { $0.tags = ["t"] })
@@ -202,11 +202,8 @@ struct SharedRaceTests {
             // Between the read and the write.
             try await b.invalidate(tag: "t")
             gate.open()
-            // The update starts again after a pause.
-            let value = try await made.value
-            #expect(value == "none+1")
-            let other = try await b.get("a")
-            #expect(other == "none+1")
+            _ = try await made.value
+            #expect(try await [a.get("a", consistency: .confirmed), b.get("a")] == [nil, nil])
         }
         let clock = ManualClock()
         let service = try CacheService(clock: clock)
@@ -229,7 +226,7 @@ struct SharedRaceTests {
         try await withNodes(1, options: tenSeconds.with { $0.timeToLive = .seconds(3600) }) { shared, nodes in
             try await nodes[0].cache.set("v", for: "a")
             let before = shared.tier.counts.reads
-            nodes[0].cache.memory.requireRevalidation()
+            nodes[0].cache.core.requireRevalidation()
             for _ in 0..<10 {
                 let value = try await nodes[0].cache.get("a")
                 #expect(value == "v")

@@ -7,6 +7,7 @@ import HoldfastTesting
 import Testing
 
 @testable import HoldfastCache
+@testable import HoldfastTiers
 
 @Suite("A tier behind another one", .timeLimit(.minutes(15)))
 struct WrappedTierTests {

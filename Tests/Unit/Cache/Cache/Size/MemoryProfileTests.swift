@@ -40,6 +40,7 @@ struct MemoryProfileTests {
     func capacity(policy: String) throws {
         let cache = try self.service.cache("test", of: String.self, keyedBy: Int.self) {
             $0.capacity = .bytes(100_000)
+            $0.options.timeToLive = nil
             $0.eviction = Eviction.all.first { $0.name == policy } ?? .lru
         }
         for key in 0..<1000 { try cache.set(String(repeating: "x", count: 1000), for: key % 400) }
@@ -53,7 +54,7 @@ struct MemoryProfileTests {
 
     @Test("lifetimes, tags and keys without a value take bytes too")
     func overhead() async throws {
-        let cache = try self.cache(.bytes(1 << 20))
+        let cache = try self.cache(.bytes(1 << 20)) { $0.options.timeToLive = nil }
         var (options, sizes) = (CacheOptions(), [Int]())
         options.timeToLive = .seconds(60)
         var tagged = options

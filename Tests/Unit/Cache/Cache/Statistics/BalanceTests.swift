@@ -14,8 +14,10 @@ struct BalanceTests {
         try simulate { clock in
             let tier = MemoryCacheTier(clock: clock)
             tier.fault = .delay(.milliseconds(1))
-            try await withCacheService(CacheService(tier: tier, clock: clock)) { service in
+            try await withCacheService(CacheService(tier: tier, bus: MemoryCacheBus(clock: clock), clock: clock)) {
+                service in
                 let cache: SharedCache<Int, Int> = try service.sharedCache("c")
+                try await clock.settle()
                 for key in 0..<1000 {
                     if key == 999 { #expect(cache.statistics().balance.advice == nil) }
                     for _ in 0...hits {

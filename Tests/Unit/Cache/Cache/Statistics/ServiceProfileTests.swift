@@ -3,6 +3,7 @@
 import Holdfast
 import HoldfastCache
 import HoldfastCore
+import HoldfastRuntime
 import HoldfastTestSupport
 import HoldfastTesting
 import Testing

@@ -19,7 +19,7 @@ struct HoldOffTests {
         func write(_ changes: [CacheChange<String, String>]) async throws { try await self.steps() }
     }
 
-    /// A source with the row `a`, and a process that reads it without a TTL.
+    /// A source with the row `a`, and a process that reads it.
     private struct Scene: Sendable {
         let shared: Shared
         let source = Source()
@@ -36,7 +36,10 @@ struct HoldOffTests {
         }
 
         func writer(_ steps: @escaping @Sendable () async throws -> Void) throws -> Node {
-            try Node(self.shared, hasBus: true, hasLocks: true) { $0.writing = .through(Steps(steps: steps)) }
+            try Node(self.shared, hasBus: true, hasLocks: true) { configuration in
+                configuration.writing = .through(Steps(steps: steps))
+                configuration.options.tags = ["t"]
+            }
         }
 
         func read(_ level: CacheOptions.Consistency = .memory, in node: Node? = nil) async throws -> String {

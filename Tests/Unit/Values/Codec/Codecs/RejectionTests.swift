@@ -43,7 +43,12 @@ struct RejectionTests {
             MessagePackCacheCodec<String>(),
             says: (.undecodable, "it was made by another codec (id 1)")
         )
-        try await self.check(JSONCacheCodec<Int>(), says: (.undecodable, "its codec cannot decode it"))
+        try await self.check(JSONCacheCodec<Int>(), says: (.schema, "it was written from another shape of its type"))
+        try await self.check(JSONCacheCodec<Int>(), says: (.undecodable, "its codec cannot decode it")) {
+            configuration in
+            configuration.schemaVersion = 1
+            configuration.readableSchemaVersions = [0]
+        }
         try await self.check(json, says: (.tooLarge, "larger than maximumSharedValue")) { $0.maximumSharedValue = 4 }
         try await self.check(json, says: (.schema, "it has another schema version (0)")) { $0.schemaVersion = 2 }
         try await self.check(

@@ -60,7 +60,6 @@ import Testing
     }
 
     @Test(arguments: [
-        ("[1", "the schema is not JSON: the document ends too early, at byte 2"),
         ("5", "a schema must be an object, true or false"),
         (#"{"properties":{"a":{"type":"text"}}}"#, #"/properties/a/type: "text" is not a type"#),
         (#"{"minLength":-1}"#, "/minLength: the value must be an integer of 0 or more"),
@@ -98,7 +97,21 @@ import Testing
     ])
     func `a schema that cannot be kept is refused`(schema: String, expected: String) {
         let error = #expect(throws: JSONSchemaError.self) { try JSONSchema(schema) }
-        #expect(error?.description == expected)
+        #expect(error?.description == "\(expected) (line 1)")
+    }
+
+    @Test(arguments: [
+        ("[1", "line 1, column 3: the value is not complete"),
+        ("{\n  // the price\n}", "line 2, column 3: JSON has no comments"),
+        ("{\n\"type\": \"null\",\n}", "line 3, column 1: there is an extra comma before this bracket"),
+        ("```json\n{}\n```", "line 1, column 1: this is Markdown, not JSON"),
+        ("{\n“type”: 1}", "line 2, column 1: this is a typographic quote; use a straight double quote"),
+        ("{\n\u{A0}}", "line 2, column 1: this is a no-break space; use a plain one"),
+        ("{\r\n\r\n\"type\": \"text\"}", #""text" is not a type (line 3)"#),
+    ])
+    func `an error names its line and its cause`(schema: String, end: String) {
+        let error = #expect(throws: JSONSchemaError.self) { try JSONSchema(schema) }
+        #expect(error?.message.hasSuffix(end) == true, "\(error?.message ?? "")")
     }
 
     @Test func `a schema is read from a file`() throws {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import HoldfastSystem
 import Testing
 
 @testable import HoldfastCodec
@@ -67,8 +68,8 @@ import Testing
         }
         struct Explicit: Encodable {
             func encode(to encoder: any Encoder) throws {
-                var container = encoder.container(keyedBy: MessagePackKey.self)
-                try container.encodeNil(forKey: MessagePackKey(stringValue: "text"))
+                var container = encoder.container(keyedBy: AnyCodingKey.self)
+                try container.encodeNil(forKey: AnyCodingKey(stringValue: "text"))
             }
         }
         #expect(try self.text(Note(count: 1)) == #"{"count":1}"#)
@@ -139,7 +140,7 @@ import Testing
         func encode(to encoder: any Encoder) throws { try self.body(encoder) }
     }
 
-    private typealias Key = MessagePackKey
+    private typealias Key = AnyCodingKey
 
     @Test func `nested containers can be filled in any order`() throws {
         let value = Custom { encoder in
