@@ -157,13 +157,15 @@ struct SharedChangeTests {
     @Test(
         "messages about unused keys cause no reads of the tier, and many changes fit into one message (FusionCache 442)"
     )
-    func lazy() async throws {
-        try await withNodes(4) { (shared, nodes) async throws in
+    func lazy() throws {
+        // On several threads, the scheduler would decide how many changes wait for the next message.
+        try simulateNodes(4) { shared, nodes in
             let (reads, published) = (shared.tier.counts.reads, shared.bus.published)
             try await nodes[0].cache.remove((0..<2000).map { "k\($0)" })
             for number in 0..<1000 { try await nodes[0].cache.invalidate(tag: "t\(number % 10)") }
             try await nodes[0].cache.set("v", for: "last")
-            #expect(await eventuallyAsync { try await nodes[3].cache.get("last") == "v" })
+            try await shared.clock.settle()
+            #expect(try await nodes[3].cache.get("last") == "v")
             // The sender looks for caches that depend on each tag.
             #expect(shared.tier.counts.reads <= reads + 1000 + 2)
             #expect(shared.bus.published - published < 1100)
