@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""Checks that the runbook names each shipped alert, and that the table of alerts in Monitoring.md is current.
+"""Checks that the runbook names each shipped alert, and that the table of alerts in Metrics.md is current.
 
 alerts.py [--write]: --write makes that table anew. MonitoringTests keeps the file of rules equal to the exported one.
 """
@@ -29,7 +29,7 @@ def sections(runbook: str) -> dict[str, str]:
 def row(rule: dict[str, str], anchor: str) -> str:
     """The row of a rule, with its summary but without the labels in that."""
     meaning = re.sub(r"^{{.*?}}: | \({{.*}}\)| {{.*?}}", "", rule["summary"].strip('"'))
-    return f"| [`{rule['alert']}`](Runbook.md#{anchor}) | {rule['severity']} | {rule.get('for', 'at once')} | {meaning} |\n"
+    return f"| [`{rule['alert']}`](../Operations/Runbook.md#{anchor}) | {rule['severity']} | {rule.get('for', 'at once')} | {meaning} |\n"
 
 
 def main() -> int:
@@ -42,13 +42,13 @@ def main() -> int:
 
     rules.sort(key=lambda rule: rule["severity"] != "critical")
     table = HEAD + "".join(row(rule, anchors[rule["alert"]]) for rule in rules)
-    page = DOCS / "Operations/Monitoring.md"
+    page = DOCS / "Reference/Metrics.md"
     text = page.read_text(encoding="utf-8")
     if "--write" in sys.argv:
         text = re.sub(re.escape(HEAD) + r"(\|.*\n)*", lambda _: table, text)
         page.write_text(text, encoding="utf-8")
     if table + "\n" not in text:
-        print("Docs/Operations/Monitoring.md:1: the table of alerts differs from the rules; run .ci/alerts.py --write")
+        print("Docs/Reference/Metrics.md:1: the table of alerts differs from the rules; run .ci/alerts.py --write")
         return 1
     return 0
 

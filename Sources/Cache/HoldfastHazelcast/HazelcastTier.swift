@@ -58,7 +58,7 @@ public final class HazelcastTier: CacheTier, CountingTier {
         try self.init(configuration, clock: ServerClock())
     }
 
-    /// Creates a tier from a URL; `Docs/Stores/OtherTiers.md` has its settings.
+    /// Creates a tier from a URL; <doc:HoldfastHazelcast-Library> has its settings.
     ///
     /// - Parameter url: The URL. Errors never quote it.
     /// - Throws: `CacheError` with code `invalidArgument` if the URL is invalid.

@@ -66,7 +66,7 @@ public final class NATSCacheBus: CacheBus {
         self.state = Mutex(State(session: Session(configuration, now: .now())))
     }
 
-    /// Creates a bus from a URL; `Docs/Stores/OtherTiers.md` has its settings.
+    /// Creates a bus from a URL; <doc:HoldfastNATS-Library> has its settings.
     ///
     /// - Parameter url: The URL. Errors never quote it.
     /// - Throws: `CacheError` with code `invalidArgument` if the URL is invalid.

@@ -240,7 +240,7 @@ extension CacheService {
         if table === fresh {
             self.warn(
                 "sessions and idempotency keys on Redlock keep working, but are frozen and gain nothing; keep them in "
-                    + "PostgreSQL, Redis Sentinel or a Cluster by cachesURL: or HOLDFAST_CACHES_STORE, as Upgrading.md describes"
+                    + "PostgreSQL, Redis Sentinel or a Cluster by cachesURL: or HOLDFAST_CACHES_STORE, as Production.md describes"
             )
             self.tasks.add { [weak self] in await QuorumFill.watch(table, moving: move, log: self?.warningLog) }
         }

@@ -3,7 +3,11 @@
 import HoldfastCache
 import HoldfastRuntime
 
-struct Product: Codable, Sendable { var name = "" }
+struct Product: Codable, Sendable {
+    var name = ""
+
+    func discounted() -> Product { self }
+}
 
 struct Response: Sendable {
     var status = 200
@@ -25,3 +29,5 @@ let database = Source()
 let client = Client()
 let holdfast: HoldfastService = placeholder()
 let products: LoadingCache<Int, Product> = placeholder()
+
+func serveRequests() async throws {}

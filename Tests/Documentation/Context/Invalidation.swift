@@ -14,6 +14,10 @@ struct Article: Codable, Identifiable, FetchableRecord, PersistableRecord {
     var title: String
 }
 
+struct Template: Sendable {
+    init(compiling name: String) async throws {}
+}
+
 struct Source: Sendable {
     func product(_ id: Int) async throws -> Product { placeholder() }
     func revenue(ofShop id: Int) async throws -> Int { placeholder() }
@@ -24,3 +28,4 @@ let database = Source()
 let holdfast: HoldfastService = placeholder()
 let pages: LoadingCache<Int, String> = placeholder()
 let products: LoadingCache<Int, Product> = placeholder()
+let prices: LoadingCache<String, Int> = placeholder()

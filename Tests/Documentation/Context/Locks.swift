@@ -20,3 +20,16 @@ func report() async throws {}
 func transfer(fencedBy token: FencingToken?) async throws {}
 func upload() async throws {}
 func write(fencedBy token: FencingToken) async throws {}
+
+struct SeatTaken: Error {}
+
+struct Cart: Sendable {
+    func save(_ seats: Reservation) async throws {}
+    func load() async throws -> Reservation { placeholder() }
+}
+
+let cart = Cart()
+
+func book(_ seats: [Resource]) async throws {}
+
+let stock: LoadingCache<Int, Int> = placeholder()

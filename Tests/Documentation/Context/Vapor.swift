@@ -36,3 +36,8 @@ func pay(for product: ProductDTO, by account: String, on database: any Database)
 }
 func writeInvoices(until time: Date, on database: any Database) async throws {}
 func refund(_ payment: UUID, on database: any Database) async throws {}
+
+let app: Application = placeholder()
+let url = ""
+let id = UUID()
+let payment = UUID()

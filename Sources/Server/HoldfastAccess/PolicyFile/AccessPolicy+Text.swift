@@ -7,7 +7,7 @@ extension AccessPolicy {
     /// Reads the JSON text of a policy.
     ///
     /// - Parameters:
-    ///   - text: The text; `Docs/Operations/Access.md` describes it.
+    ///   - text: The text; `Docs/Operations/Server.md` describes it.
     ///   - source: The name of the file for errors.
     /// - Throws: ``AccessPolicyError`` with the line and the cause.
     public init(_ text: String, source: String? = nil) throws(AccessPolicyError) {

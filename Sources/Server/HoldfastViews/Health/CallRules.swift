@@ -4,7 +4,7 @@ package import Holdfast
 
 /// The rules by which the verdict judges calls, with all their thresholds but `CallKind.limit`.
 ///
-/// Docs/Operations/Monitoring.md states them.
+/// Docs/Reference/Metrics.md states them.
 enum CallRules {
     /// The number of calls that make a pattern; `HoldfastFailuresRepeat` fires from the same number on.
     static let several = 3

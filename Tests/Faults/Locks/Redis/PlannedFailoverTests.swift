@@ -7,7 +7,7 @@ import HoldfastTestSupport
 import HoldfastTesting
 import Testing
 
-/// The commands that Docs/Stores/RedisFailover.md gives for a planned failover.
+/// The commands that Docs/Stores/Redis.md gives for a planned failover.
 @Suite("A planned failover under Sentinel", .fault, .timeLimit(.minutes(5)))
 struct PlannedFailoverTests {
     @Test(.row("R10"))

@@ -6,7 +6,7 @@ import HoldfastVapor
 import Testing
 import VaporTesting
 
-/// The way out that Vapor.md shows for a file with both imports.
+/// The way out that the reference of HoldfastVapor shows for a file with both imports.
 private final class Note: Model, @unchecked Sendable {
     typealias Timestamp = TimestampProperty<Note, DefaultTimestampFormat>
 

@@ -31,7 +31,7 @@ struct RoleTests {
     @Test
     func `the page about access has the same table`() throws {
         let root = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath().deletingLastPathComponent()
-            .appendingPathComponent("../../../../Docs/Operations/Access.md").standardized
+            .appendingPathComponent("../../../../Docs/Reference/Server.md").standardized
         let page = try String(contentsOf: root, encoding: .utf8)
         #expect(page.contains("| role | " + AccessPermission.allCases.map(\.rawValue).joined(separator: " | ") + " |"))
         for role in AccessRole.allCases {

@@ -5,12 +5,12 @@ import CommandTestSupport
 import HoldfastTestSupport
 import Testing
 
-@Suite("The line of Docs/HTTP.md and the configuration of Docs/Operations/Server.md")
+@Suite("The line of Docs/Shell.md and the configuration of Docs/Operations/Server.md")
 struct DocumentedClientTests {
     /// Defines `$line` as it is printed.
     private static let line = #"""
         cp "$PROJECT/Examples/HTTP/holdfast.sh" .
-        line=$(grep -m1 'with_lock nightly ./report.sh' "$PROJECT/Docs/HTTP.md")
+        line=$(grep -m1 'with_lock nightly ./report.sh' "$PROJECT/Docs/Shell.md")
         report() { printf '#!/bin/sh\n%s\n' "$1" >report.sh; chmod +x report.sh; }
 
         """#

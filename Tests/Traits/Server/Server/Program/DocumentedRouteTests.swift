@@ -69,7 +69,7 @@ struct DocumentedRouteTests {
         """
 
     /// The rows of the table whose head begins with a text, the head first.
-    private static func table(_ head: String, in page: String = "Operations/Access.md") throws -> [[String]] {
+    private static func table(_ head: String, in page: String = "Reference/Server.md") throws -> [[String]] {
         let lines = try String(contentsOfFile: "\(TestDirectory.project)/Docs/\(page)", encoding: .utf8)
             .components(separatedBy: "\n").drop { !$0.hasPrefix(head) }.prefix { $0.hasPrefix("|") }
         try #require(lines.count > 2)

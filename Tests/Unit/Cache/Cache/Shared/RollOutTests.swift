@@ -24,7 +24,7 @@ struct RunLengthCompression: CacheCompression {
     }
 }
 
-/// The steps of `Docs/Cache/Values.md`, "Change the settings of a running service".
+/// The steps of `Docs/AddOns.md`, "Change the settings of a running service".
 @Suite("Roll-outs of the settings of values", .timeLimit(.minutes(15)))
 struct RollOutTests {
     typealias Step = @Sendable (inout CacheConfiguration<String, String>) -> Void

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A worker that holds its lock over /v1/locks/hold, by the rules of Docs/HTTP.md."""
+"""A worker that holds its lock over /v1/locks/hold, by the rules of Docs/Reference/HTTP.md."""
 
 import contextlib
 import http.client

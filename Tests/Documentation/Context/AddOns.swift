@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCore
+import HoldfastCache
+import HoldfastRuntime
 
-struct Product: Codable, Sendable { var name = "" }
+struct Product: Codable, Sendable {}
+struct Session: Codable, Sendable {}
+enum PriceError: Error { case notPositive }
 
 struct Source: Sendable {
     func product(_ id: Int) async throws -> Product { placeholder() }
@@ -10,3 +13,4 @@ struct Source: Sendable {
 }
 
 let database = Source()
+let holdfast: HoldfastService = placeholder()

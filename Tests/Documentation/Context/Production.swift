@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
-import HoldfastRuntime
+import HoldfastKit
 
 let holdfast: HoldfastService = placeholder()
