@@ -12,7 +12,7 @@ enum Manual: CaseIterable, Sendable {
 
     private var source: (page: String, sentence: String) {
         switch self {
-        case .delay: ("Cache/Invalidation.md", "At worst that takes 2 s after an outage")
+        case .delay: ("Cache/Invalidation.md", "That takes up to 2 s after an outage")
         case .killedReader: ("Limits.md", "If it is killed, changes arrive up to about 5 s late")
         case .unknownOutcome: ("Reference/Errors.md", "was interrupted, so that its outcome is unknown | 409")
         case .unrecordedMessage:
