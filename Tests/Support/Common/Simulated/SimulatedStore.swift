@@ -9,6 +9,7 @@ package final class SimulatedStore: LockStore {
     private struct State {
         var generator: SeededGenerator
         var plan: FaultPlan
+        var deadline: Duration
         var isCutOff = false
         var handlers: [Int: @Sendable (StoreSignal) -> Void] = [:]
         var lastHandler = 0
@@ -16,13 +17,17 @@ package final class SimulatedStore: LockStore {
     }
 
     private let server: SimulatedServer
-    private let deadline: Duration
     private let state: Mutex<State>
 
     init(server: SimulatedServer, generator: SeededGenerator, plan: FaultPlan, deadline: Duration) {
         self.server = server
-        self.deadline = deadline
-        self.state = Mutex(State(generator: generator, plan: plan))
+        self.state = Mutex(State(generator: generator, plan: plan, deadline: deadline))
+    }
+
+    /// How long a call waits for its reply.
+    package var deadline: Duration {
+        get { self.state.withLock { $0.deadline } }
+        set { self.state.withLock { $0.deadline = newValue } }
     }
 
     /// The features of the server.

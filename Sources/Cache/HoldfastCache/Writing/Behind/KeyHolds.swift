@@ -151,18 +151,26 @@ extension WriteBehind {
             return try await self.hold(with: lease, from: locks, isWanted: false)
         }
         let resource = Resource(writeOf: key.name, in: self.name)
-        while cache.now < deadline {
-            try await locks.revoke(resource)
-            var options = Self.lockOptions(in: cache)
-            options.waitLimit = min(Self.requestInterval, .nanoseconds(max(1, deadline - cache.now)))
-            do {
-                let lease = try await HeldLocks.outside { try await locks.wait(for: resource, options: options) }
-                return try await self.hold(with: lease, from: locks, isWanted: true)
-            } catch let error as LockError where error.code == .timeout {
-                continue
+        try await locks.revoke(resource)
+        var options = Self.lockOptions(in: cache)
+        options.waitLimit = .nanoseconds(max(1, deadline - cache.now))
+        do {
+            // One request for the whole time: a short wait limit would take a slow store for one that is down.
+            let lease = try await withThrowingTaskGroup(of: Void.self) { [clock = self.service.clock] requests in
+                requests.addTask {
+                    while true {
+                        try await clock.sleep(for: Self.requestInterval)
+                        try? await locks.revoke(resource)
+                    }
+                }
+                defer { requests.cancelAll() }
+                return try await HeldLocks.outside { try await locks.wait(for: resource, options: options) }
             }
+            return try await self.hold(with: lease, from: locks, isWanted: true)
+        } catch let error as LockError where error.code == .timeout {
+            let message = "another process has a change of this key of \(self.name), and cannot write it now"
+            throw CacheError(.conflict, message)
         }
-        throw CacheError(.conflict, "another process has a change of this key of \(self.name), and cannot write it now")
     }
 
     private func tryAcquire(_ key: BoxedKey, from locks: LocksWithBreaker, in cache: CacheCore) async throws

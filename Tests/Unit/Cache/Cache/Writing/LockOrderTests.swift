@@ -166,6 +166,27 @@ struct LockOrderTests {
         }
     }
 
+    @Test func `a slow lock store is no outage for a writer that waits for a key`() throws {
+        try self.play(.journalled) { scene in
+            try await scene.first.cache.writeToSource("101", for: "a")
+            scene.second.store.deadline = .seconds(2)
+            scene.second.store.plan.delay = .milliseconds(600) ... .milliseconds(600)
+            #expect(try await scene.loading(scene.second).update("a", Self.raised) == "102")
+        }
+    }
+
+    @Test func `an outage of the lock store ends the wait of a writer for a key`() throws {
+        try self.play(.journalled) { scene in
+            scene.source.fail { _ in Failure() }
+            try await scene.first.cache.writeToSource("101", for: "a")
+            let update = Task.simulated { try await scene.loading(scene.second).update("a", Self.raised) }
+            try await scene.pass(2.5)
+            scene.second.store.setCutOff(true)
+            #expect(await #expect(throws: CacheError.self) { try await update.value }?.code == .lockUnavailable)
+            #expect(scene.shared.clock.elapsed < .seconds(20))
+        }
+    }
+
     @Test(arguments: [0.0, 301])
     func `a change that has missed the tier is read and updated, and then the tier counts again`(pause: Double) throws {
         try self.play(.journalled) { scene in
