@@ -12,6 +12,8 @@ struct OrderWriter: CacheWriter {
 struct Source: Sendable {
     func order(_ id: Int) async throws -> Order { Order() }
     func upsert(_ id: Int, _ order: Order?, ifOlderThan version: UInt64) async throws {}
+    func views(of page: String) async throws -> Int { 0 }
+    func saveViews(_ change: CacheChange<String, Int>) async throws {}
     func upsertAll(_ changes: [CacheChange<Int, Order>]) async throws {}
 }
 
@@ -19,4 +21,3 @@ let database = Source()
 let holdfast: HoldfastService = placeholder()
 let order = Order()
 let orders: LoadingCache<Int, Order> = placeholder()
-let views: LoadingCache<String, Int> = placeholder()
