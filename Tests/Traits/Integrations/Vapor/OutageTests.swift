@@ -40,7 +40,7 @@ struct OutageTests {
 
     private func awaitEndOfJob() async throws {
         try await eventually("the job is blocked", within: Self.recovery) {
-            try await self.shop.holdfast("why", "invoices").output.contains("free")
+            try await self.shop.holdfast("why", "invoices").output.contains("No lock named")
         }
     }
 
@@ -116,7 +116,7 @@ struct OutageTests {
         for _ in 0..<5 {
             try await self.awaitUpdates()
             try await self.shop.deploy { () async throws in
-                #expect(try await self.shop.holdfast("why", "invoices").output.contains("free"))
+                #expect(try await self.shop.holdfast("why", "invoices").output.contains("No lock named"))
             }
         }
         try await self.awaitUpdates()

@@ -81,7 +81,7 @@ struct ReplicaTests {
         )
         #expect("\(json)".contains("the bank is down"))
         #expect(try await self.shop.holdfast("ls", "none").code == 0)
-        #expect(try await self.shop.holdfast("why", "none").output.contains("free"))
+        #expect(try await self.shop.holdfast("why", "none").output.contains("No lock named"))
         #expect(try await self.shop.holdfast("jobs", "--help").output.contains("--retry"))
         #expect(try await self.shop.holdfast("jobs", "--rnu").code == 64)
 
