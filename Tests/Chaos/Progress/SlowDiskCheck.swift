@@ -23,7 +23,10 @@ struct SlowDiskCheck {
             while .now < end {
                 calls.increment()
                 do {
-                    await scenario.release(try await scenario.acquire("order-\(number)", in: number % Self.busyWorkers))
+                    let lock = try await scenario.acquire("order-\(number)", in: number % Self.busyWorkers)
+                    // A release waits for the disks too.
+                    calls.increment()
+                    await scenario.release(lock)
                 } catch let error as CallError where error.hasCode(.storeUnavailable) {
                     failures.increment()
                 }
