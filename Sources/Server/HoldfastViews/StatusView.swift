@@ -95,6 +95,7 @@ package enum StatusView {
                 "held_for_s": Self.seconds(holder.heldFor),
                 "lease_left_s": Self.seconds(holder.remaining),
                 "handing_over": .bool(holder.isAccepting),
+                "detached": .bool(holder.owner?.process.isDetached == true),
                 "note": .optional(holder.note),
             ]
         )

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 // The locks: groups, lists, and one lock.
 
-// A client of the HTTP API has no pid. If it has a token, its program is `CLIENT/AGENT`.
+// A detached lock and a client of the HTTP API have no pid. If a client has a token, its program is `CLIENT/AGENT`.
 function ownerOf(row) {
   if (row.program == null) return row.note ?? 'another library';
   const [client, agent] = row.program.split('/');
   const name = row.pid ? `${row.program}[${row.pid}]@${row.host}` : client;
-  const way = !row.pid && [agent, 'over HTTP', row.host && `from ${row.host}`].filter(Boolean).join(' ');
+  const way = !row.pid && [agent, row.detached ? 'detached' : 'over HTTP', row.host && `from ${row.host}`].filter(Boolean).join(' ');
   const others = row.waiters_in_process && `${count(row.waiters_in_process)} wait in this process`;
   return [name, element('small', [row.label, way, others].filter(Boolean).join(' · '))];
 }

@@ -849,6 +849,7 @@ components:
         held_for_s: { type: [number, "null"] }
         lease_left_s: { type: [number, "null"] }
         handing_over: { type: boolean }
+        detached: { type: boolean, description: "Whether no process holds the lock, as for a reservation." }
         note: { type: [string, "null"], description: "What another library wrote about the holder, or why a lock outlasts its lease." }
     Waiter:
       type: object

@@ -5,6 +5,7 @@ import HoldfastCore
 import HoldfastPostgres
 import HoldfastRedis
 import HoldfastSQLiteLocks
+import HoldfastSystem
 import HoldfastTestSupport
 import HoldfastTesting
 import HoldfastViews
@@ -96,6 +97,7 @@ struct OneHolderOnStoresTests {
             let holder = try #require(try await locks.holders(of: "seat").first)
             #expect(holder.owner == grant.owner && holder.owner?.label == "anna")
             #expect(holder.fencingToken == grant.fencingToken)
+            #expect(StatusView.json(holder).text.contains(#""detached":true"#))
             let resumed = try await other.resume(grant)
             #expect(try await advice(hasEnded: false).hasPrefix("Blocked by other (anna), pid"))
             #expect(await resumed.release() == .released)
