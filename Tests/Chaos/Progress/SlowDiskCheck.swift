@@ -23,10 +23,7 @@ struct SlowDiskCheck {
             while .now < end {
                 calls.increment()
                 do {
-                    let lock = try await scenario.acquire("order-\(number)", in: number % Self.busyWorkers)
-                    // A release waits for the disks too.
-                    calls.increment()
-                    await scenario.release(lock)
+                    await scenario.release(try await scenario.acquire("order-\(number)", in: number % Self.busyWorkers))
                 } catch let error as CallError where error.hasCode(.storeUnavailable) {
                     failures.increment()
                 }
