@@ -151,6 +151,7 @@ extension WriteBehind {
             return try await self.hold(with: lease, from: locks, isWanted: false)
         }
         let resource = Resource(writeOf: key.name, in: self.name)
+        guard cache.now < deadline else { throw self.conflict }
         try await locks.revoke(resource)
         var options = Self.lockOptions(in: cache)
         options.waitLimit = .nanoseconds(max(1, deadline - cache.now))
@@ -160,6 +161,7 @@ extension WriteBehind {
                 requests.addTask {
                     while true {
                         try await clock.sleep(for: Self.requestInterval)
+                        // The breaker records a failure, and the wait below throws if the outage lasts.
                         try? await locks.revoke(resource)
                     }
                 }
@@ -168,9 +170,12 @@ extension WriteBehind {
             }
             return try await self.hold(with: lease, from: locks, isWanted: true)
         } catch let error as LockError where error.code == .timeout {
-            let message = "another process has a change of this key of \(self.name), and cannot write it now"
-            throw CacheError(.conflict, message)
+            throw self.conflict
         }
+    }
+
+    private var conflict: CacheError {
+        CacheError(.conflict, "another process has a change of this key of \(self.name), and cannot write it now")
     }
 
     private func tryAcquire(_ key: BoxedKey, from locks: LocksWithBreaker, in cache: CacheCore) async throws
