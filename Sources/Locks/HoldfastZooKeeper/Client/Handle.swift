@@ -135,6 +135,9 @@ final class Handle: Sendable {
 
     // MARK: - Calls
 
+    /// Returns whether to create a parent ahead of a new node below it.
+    func shouldCreate(parent: String) -> Bool { self.state.withLock { $0.outbox.shouldCreate(parent: parent) } }
+
     /// Sends a call.
     ///
     /// - Parameters:

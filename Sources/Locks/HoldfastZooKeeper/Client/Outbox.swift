@@ -74,6 +74,11 @@ struct Outbox: Sendable {
         return true
     }
 
+    /// Returns whether to create a parent ahead of a new node below it.
+    ///
+    /// A busy session does not, because the call would count against its limit and cut a transaction short.
+    func shouldCreate(parent: String) -> Bool { self.unanswered < Self.width && !self.parents.contains(parent) }
+
     /// Adds a change to the queue.
     mutating func add(_ change: Change) {
         if change.parent == nil { self.deletes.append(change) } else { self.creates.append(change) }

@@ -13,7 +13,7 @@ extension ZooKeeperLockStore {
     ///
     /// A free lock takes one round trip, which creates the node and lists the queue. If the request has to wait,
     /// another round trip reads the holders. A request that does not wait takes one more, because it lists the queue
-    /// first. The first request for a new lock also has to create the lock's own node.
+    /// first. The first request for a new lock also creates the lock's own node, which can take two more.
     ///
     /// Repeated calls for a request must use the same store object.
     ///
@@ -37,6 +37,7 @@ extension ZooKeeperLockStore {
         if let reply = try await self.refuse(request, at: parent, in: context) { return reply }
         let paths = try self.paths(for: request, below: parent)
         defer { self.machine.withLock { $0.entries[request.id]?.paths = paths } }
+        if request.contention == .queue { self.createAhead(parent, in: context) }
         for _ in 0..<Self.maximumRounds where Instant.now < context.deadline {
             let result = await self.ask(for: self.askers.acquire, in: context) { asker in
                 .request(request, parent: parent, epoch: context.connection.epoch, asker: asker)
@@ -170,60 +171,7 @@ extension ZooKeeperLockStore {
         )
     }
 
-    // MARK: - Rare cases
-
-    /// Creates the node of a lock and its missing parents.
-    func createParents(of path: String, in context: CallContext) async throws {
-        // Each create passes through all servers, even if it fails, and the nodes above a lock usually exist.
-        if try await self.create([path], in: context) { return }
-        var nodes: [String] = []
-        // The search uses bytes, because a slash and a combining mark after it form one character.
-        for index in path.utf8.indices.dropFirst() where path.utf8[index] == UInt8(ascii: "/") {
-            nodes.append(String(path[..<index]))
-        }
-        nodes.append(path)
-        for _ in 0..<Self.maximumRounds where Instant.now < context.deadline {
-            if try await self.create(nodes, in: context) { return }
-        }
-        guard Instant.now < context.deadline else {
-            throw ServerCode.late.error(to: "create \(path)", at: self.address)
-        }
-        throw LockError(.storeUnavailable, "the parent nodes of \(path) are deleted faster than they can be created")
-    }
-
-    /// Creates a chain of nodes in one round trip, so that they share a flush.
-    ///
-    /// - Returns: Whether the last node exists. If not, a parent is missing: the servers also remove empty ones.
-    private func create(_ nodes: [String], in context: CallContext) async throws -> Bool {
-        // The nodes are deleted from the last to the first.
-        var created: [String] = []
-        defer { for node in created.reversed() { self.deleteOldParents(for: node, in: context) } }
-        var kind = self.configuration.layout.parentKind
-        var replies = await context.replies(to: nodes.map { .create(path: $0, data: [], kind: kind) })
-        // Servers before 3.5.3 do not support containers.
-        if replies.contains(where: { $0.code == .unimplemented }) {
-            kind = .persistent
-            replies = await context.replies(to: nodes.map { .create(path: $0, data: [], kind: kind) })
-        }
-        for (node, reply) in zip(nodes, replies) {
-            if reply.code == .ok, kind == .container { created.append(node) }
-            switch reply.code {
-            case .ok, .nodeExists: continue
-            // This user may not create the node, but it can exist. If it does not, the next create fails.
-            case .noPermission where node != nodes.last: continue
-            case .noNode: return false
-            default: throw reply.code.error(to: "create \(node)", at: self.address)
-            }
-        }
-        return true
-    }
-
-    /// Records a new container, and deletes old ones unless they have children.
-    private func deleteOldParents(for new: String, in context: CallContext) {
-        for path in self.createdParents.withLock({ $0.add(new, at: .now) }) {
-            context.connection.handle.send(.delete(path: path), by: context.deadline) { _ in }
-        }
-    }
+    // MARK: - Lost replies
 
     /// Finds out whether the node of a request was created, after the reply was lost.
     ///
@@ -250,12 +198,4 @@ extension ZooKeeperLockStore {
         }
         self.handle(.resolved(attempt, node), in: context)
     }
-}
-
-extension ZooKeeperConfiguration.Layout {
-    /// The type of a lock's node and its parents.
-    ///
-    /// Servers remove an empty container after a while. For kazoo, the nodes are persistent, because its clients create
-    /// them only once.
-    var parentKind: ServerCall.NodeKind { self == .kazoo ? .persistent : .container }
 }

@@ -95,6 +95,29 @@ struct ServerLoadTests {
         }
     }
 
+    @Test func `a new lock takes no write that fails, and a lock that exists takes one only at first`() async throws {
+        let server = try await ZooKeeperServer()
+        let settings = "&session=60s"
+        let (store, other) = (try Fixture.store(server.hosts, settings), try Fixture.store(server.hosts, settings))
+        try await Fixture.running([store, other]) {
+            // A token is the number of a transaction, and a write that fails has a number too.
+            func cycle(_ resource: Resource, in store: ZooKeeperLockStore) async throws -> Int {
+                let request = Fixture.request(resource)
+                let token = try #require(try await store.acquire(request).token)
+                _ = try await store.release(request.key)
+                return Int(token.rawValue)
+            }
+            _ = try await cycle("orders/other", in: other)
+            let warm = try await cycle("orders/warm", in: store)
+            let new = try await cycle("orders/new", in: store)
+            let known = try await cycle("orders/new", in: store)
+            let foreign = try await cycle("orders/new", in: other)
+            let again = try await cycle("orders/new", in: other)
+            // Each has the release before it and its own node.
+            #expect([new - warm, known - new, foreign - known, again - foreign] == [3, 2, 3, 2])
+        }
+    }
+
     @Test("concurrent checks with the leader share one call")
     func word() async throws {
         let server = try await ZooKeeperServer()

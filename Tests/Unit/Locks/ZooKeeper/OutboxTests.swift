@@ -47,6 +47,15 @@ struct OutboxTests {
     }
 
     @Test
+    func `a parent is created ahead only if it is unknown and the session is not busy`() {
+        var outbox = Self.busy(knowing: ["/locks/known"])
+        #expect(!outbox.shouldCreate(parent: "/locks/new"))
+        outbox.completed()
+        #expect(outbox.shouldCreate(parent: "/locks/new"))
+        #expect(!outbox.shouldCreate(parent: "/locks/known"))
+    }
+
+    @Test
     func `a change goes at once and alone while there is little to do`() {
         var outbox = Outbox()
         for number in 0..<UInt(Outbox.width) {
