@@ -180,6 +180,7 @@ package struct JobRecord: Sendable, Hashable {
 
     /// Adds the duration and the error to a run whose transaction has recorded its success.
     mutating func amend(_ committed: Run) {
+        if self.lastSuccess == self.run?.ended { self.lastSuccess = committed.ended }
         self.run = committed
         if self.request?.time == committed.time, self.request?.openUntil == nil {
             self.request?.error = committed.error

@@ -214,6 +214,7 @@ final class CommitTests: Sendable {
                 group.addTask {
                     try await locks.runScheduled(self.name, every: .cron("0 3 1 1 *")) { run in
                         try await self.complete(run.lease, at: "READ COMMITTED", ending: "COMMIT")
+                        try await Task.sleep(for: .milliseconds(20))
                         throw Broken()
                     }
                 }
@@ -222,8 +223,9 @@ final class CommitTests: Sendable {
                 try await eventually { try await locks.jobs().first?.hasThrownAfterCommit == true }
                 group.cancelAll()
             }
-            let run = try await locks.jobs().first?.record.run
-            #expect(run?.outcome == .succeeded && run?.error == "after its commit: Broken()")
+            let record = try #require(await locks.jobs().first?.record)
+            #expect(record.run?.outcome == .succeeded && record.run?.error == "after its commit: Broken()")
+            #expect(record.lastSuccess == record.run?.ended)
         }
     }
 
