@@ -32,6 +32,9 @@ final class DurableDatabase: DurableTable {
 
     init(directory: String) { self.path = StorePath(directory + "/durable.db") }
 
+    /// Whether the file exists; any other call creates it.
+    var exists: Bool { StorePath.identity(of: self.path.file ?? "") != nil }
+
     func read(_ keys: [String], in namespace: String) async throws -> [TierEntry] {
         try await self.perform { database, now in
             try keys.map { key in

@@ -415,4 +415,6 @@ extension FileCacheTier: TagTrimmingTier {
 
 extension FileCacheTier: VolatileTier {
     package func durableTable(insisting: Bool) -> (any DurableTable)? { self.durable }
+
+    package func existingDurableTable() -> (any DurableTable)? { self.durable.exists ? self.durable : nil }
 }

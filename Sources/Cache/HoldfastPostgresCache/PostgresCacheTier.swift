@@ -229,6 +229,10 @@ extension PostgresCacheTier: VolatileTier {
     package func durableTable(insisting: Bool) async throws -> (any DurableTable)? {
         try await self.values.install(insisting: insisting) ? self.values : nil
     }
+
+    package func existingDurableTable() async throws -> (any DurableTable)? {
+        try await self.values.find(creating: false) ? self.values : nil
+    }
 }
 
 extension PostgresCacheTier: WarningSource {

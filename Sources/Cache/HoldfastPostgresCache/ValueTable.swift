@@ -71,7 +71,12 @@ final class ValueTable: DurableTable {
     /// Each call looks for a missing table, because the processes that have found it write only there.
     func install(insisting: Bool) async throws -> Bool {
         let creates = insisting || self.state.withLock { $0.nextAttempt.map { $0 <= .now } ?? true }
-        return try await self.pool.reporting {
+        return try await self.find(creating: creates)
+    }
+
+    /// Returns whether the table is there.
+    func find(creating creates: Bool) async throws -> Bool {
+        try await self.pool.reporting {
             do throws(PostgresFailure) {
                 if self.pool.lastInstallation(of: Self.script) == nil {
                     _ = try await self.installations.send([creates ? "+" : "-"])

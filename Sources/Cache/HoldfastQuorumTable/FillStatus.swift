@@ -47,6 +47,12 @@ enum FillStatus {
 }
 
 extension QuorumTable {
+    /// Returns whether a driver keeps the values of a namespace on the servers of a Redlock, and writes nothing.
+    package static func isInUse(for namespace: String, on tier: ShardedTier) async -> Bool {
+        await QuorumServers(of: tier, service: nil, readingFor: .inspection).readMarkers(in: namespace).replies
+            .contains { $0.markerVersion != nil }
+    }
+
     /// Says whether all servers of a Redlock have the sessions, and writes nothing.
     ///
     /// - Returns: Nothing if no process of this version has kept sessions on the servers.

@@ -6,6 +6,9 @@ package protocol VolatileTier: CacheTier {
     ///
     /// Unless the caller insists, it tries to create the table only every few seconds.
     func durableTable(insisting: Bool) async throws -> (any DurableTable)?
+
+    /// Returns that table if it exists and may be used, and creates nothing.
+    func existingDurableTable() async throws -> (any DurableTable)?
 }
 
 /// Values that cannot be loaded again, such as sessions.

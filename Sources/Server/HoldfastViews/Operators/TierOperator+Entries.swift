@@ -104,6 +104,7 @@ extension TierOperator {
             await self.continuePurges()
         }
         if let untold { throw untold }
+        if scope == .all { try await inspector.checkNothingOutlastsInvalidation() }
         return generation
     }
 

@@ -191,6 +191,7 @@ package struct CacheInvalidateCommand: AsyncParsableCommand {
             throw untold
         }
         await Self.finish(&purge)
+        if scope == .all { try await inspector.checkNothingOutlastsInvalidation() }
         let freed = purge.map { ", and freed the memory of \($0.freed) \($0.freed == 1 ? "entry" : "entries")" } ?? ""
         try self.tell(
             "invalidated \(CacheEntryView.words(scope))\(freed)",

@@ -42,6 +42,8 @@ struct PausingTier: VolatileTier {
 
     func run() async throws { try await self.inner.run() }
 
+    func existingDurableTable() async throws -> (any DurableTable)? { try await self.inner.existingDurableTable() }
+
     func durableTable(insisting: Bool) async throws -> (any DurableTable)? {
         try await self.inner.durableTable(insisting: insisting)
     }

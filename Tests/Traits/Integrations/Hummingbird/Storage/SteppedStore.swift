@@ -22,6 +22,7 @@ final class SteppedStore: Sendable {
         }
 
         func run() {}
+        func existingDurableTable() -> (any DurableTable)? { Table(tier: self) }
         func durableTable(insisting: Bool) -> (any DurableTable)? { Table(tier: self) }
         func marks(of tags: [String], in namespace: String) -> [UInt64] { tags.map { _ in 0 } }
 
