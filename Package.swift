@@ -391,7 +391,7 @@ if kinds.contains("fault") || kinds.contains("trait") {
     package.targets.append(program("StampedeWorker", uses: ["HoldfastKit"], at: "Tests/Support/StampedeWorker"))
     let services: Uses = ["HoldfastKit", "HoldfastViews", "PostgresTestSupport", "ShopAPI"]
     let chaos = program("HoldfastChaos", uses: uses + stores + services, at: "Tests/Chaos")
-    chaos.exclude = ["README.md", "mutants.py", "Preload"]
+    chaos.exclude = ["README.md", "load_mutants.py", "mutants.py", "Preload"]
     chaos.exclude += ["Soak/API", "Soak/C", "Soak/README.md", "Soak/Service", "Soak/compile"]
     package.targets += [chaos, .target(name: "ShopAPI", path: "Tests/Chaos/Soak/API", swiftSettings: strict())]
     tests("Tool/Soak", .trait, uses: ["HoldfastChaos", "ShopAPI"])
