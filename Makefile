@@ -93,7 +93,7 @@ packages:
 test: packages ## Run the unit and integration tests (ONLY=redis,… or FILTER=name for some; 20 minutes the first time, then 10)
 	@.ci/say "$(BUILD)" "compiling the tests" "10 minutes"
 	@HOLDFAST_TESTS=unit,integration $(COMPILE) .ci/quietly $(SWIFT) build $(TESTS) --build-tests
-	@[ -n "$(ONLY)$$HOLDFAST_FILTER" ] || Tests/Documentation/check.py "$(BUILD)/debug/Modules"
+	@[ -n "$(ONLY)$$HOLDFAST_FILTER" ] || Tests/Tooling/Documentation/check.py "$(BUILD)/debug/Modules"
 	@HOLDFAST_TESTS=unit,integration .ci/test $(SWIFT) test $(TESTS) --skip-build
 
 check-examples: ## Run the examples that need no further packages, after `make test` (2 minutes)
@@ -109,7 +109,7 @@ traits: ## Test what needs further packages: macros, Hummingbird, encryption, �
 	@Tests/Traits/Values/Python/Partners/install
 	@case "$(ONLY)" in "" | *macros*) export HOLDFAST_TESTS=plugin; $(call build-and-test,$(EXTRAS)) ;; esac
 	@HOLDFAST_TESTS=trait,$(ALSO) $(COMPILE) .ci/quietly $(SWIFT) build $(EXTRAS) --build-tests
-	@[ -n "$(ONLY)" ] || Tests/Documentation/check.py "$(TRAITS_BUILD)/debug/Modules" --traits
+	@[ -n "$(ONLY)" ] || Tests/Tooling/Documentation/check.py "$(TRAITS_BUILD)/debug/Modules" --traits
 	@HOLDFAST_TESTS=trait,$(ALSO) .ci/quietly $(SWIFT) test $(EXTRAS) --skip-build --disable-xctest --filter 'TraitTests\.' \
 		--skip 'BrowserTests|ClientTableTests' --experimental-maximum-parallelization-width 4
 	@[ -n "$(ONLY)" ] || PROGRAMS="$(abspath $(TRAITS_BUILD))/debug" Examples/run CacheGuard Shop
@@ -129,7 +129,7 @@ optimised: ## Check locks and shared caches on SQLite and Redis in a program tha
 	@.ci/bootstrap libhiredis-dev libpq-dev libsqlite3-dev redis-server
 	@echo "compiling an optimised program" >&2
 	@$(COMPILE_OPTIMISED) --product HoldfastOptimisedChecks
-	@Tests/Optimised/run "$(OPTIMISED_BUILD)/release/HoldfastOptimisedChecks"
+	@Tests/Stress/Optimised/run "$(OPTIMISED_BUILD)/release/HoldfastOptimisedChecks"
 
 conformance: ## Test the page in Chromium, and the server against openapi.yaml, after `make traits`
 	@.ci/bootstrap chromium nginx-light python3-venv
@@ -148,7 +148,7 @@ faults: ## Kill, stop and cut off servers, and measure (ONLY=redis,zookeeper,…
 
 # What `make chaos` and `make mutants` need, and where they write their tables.
 CHAOS_SERVERS := python3 redis-server postgresql pgbouncer $(ZOOKEEPER)
-CHAOS_PAGE := $(if $(filter yes,$(WRITE)),Tests/Chaos/README.md)
+CHAOS_PAGE := $(if $(filter yes,$(WRITE)),Tests/Stress/Chaos/README.md)
 
 # The URL can contain a password, so it is not an argument, and `make` must not expand a `$` in it.
 unexport STORE
@@ -164,14 +164,14 @@ chaos: ## Check safety under random faults, progress while one server fails, and
 soak: ## Judge a service that uses all parts together, under faults and pressure (ONLY=postgres,redis,redlock,zookeeper, DAYS=, PRESSURE=, SEED=, DURATION=, FROM=commit, WRITE=yes)
 	@.ci/bootstrap $(LIBRARIES) $(COMPRESSIONS) redis-server postgresql pgbouncer $(ZOOKEEPER)
 	@.ci/say .build-soak "compiling the service and its judge" "25 minutes"
-	@$(COMPILE) Tests/Chaos/Soak/compile "$(FROM)" .ci/quietly $(SWIFT) build -c release -debug-info-format none \
+	@$(COMPILE) Tests/Stress/Chaos/Soak/compile "$(FROM)" .ci/quietly $(SWIFT) build -c release -debug-info-format none \
 		$(UNCHECKED)
 	@for program in holdfast holdfast-serve HoldfastChaos; do \
 		HOLDFAST_TESTS=fault,soak $(COMPILE) .ci/quietly $(SWIFT) build $(EXTRAS) --product $$program || exit; \
 	done
 	@exec "$(TRAITS_BUILD)/debug/HoldfastChaos" soak .build-soak/release/SoakShop "$(TRAITS_BUILD)/debug/holdfast" \
 		"ONLY=$(ONLY)" "SEED=$(SEED)" "DURATION=$(DURATION)" "DAYS=$(DAYS)" "PRESSURE=$(PRESSURE)" "FROM=$(FROM)" \
-		PAGE=$(if $(filter yes,$(WRITE)),Tests/Chaos/Soak/README.md)
+		PAGE=$(if $(filter yes,$(WRITE)),Tests/Stress/Chaos/Soak/README.md)
 
 check-soak: ## Run that service on PostgreSQL with the checks that hold at any speed, after `make traits ALSO=fault,soak` (2 minutes)
 	@exec "$(TRAITS_BUILD)/debug/HoldfastChaos" soak "$(TRAITS_BUILD)/debug/SoakShop" "$(TRAITS_BUILD)/debug/holdfast" \
@@ -180,18 +180,18 @@ check-soak: ## Run that service on PostgreSQL with the checks that hold at any s
 mutants: ## Plant bugs in a copy of the sources, which `make chaos` must find (ONLY=release,…; WRITE=yes; 20 minutes)
 	@.ci/bootstrap python3 $(LIBRARIES) $(CHAOS_SERVERS)
 	@.ci/say .build-chaos/mutants "compiling a copy of the workers" "4 minutes"
-	@SWIFT="$(SWIFT)" TRAITS="$(TRAITS)" PAGE=$(CHAOS_PAGE) python3 Tests/Chaos/mutants.py "$(ONLY)"
+	@SWIFT="$(SWIFT)" TRAITS="$(TRAITS)" PAGE=$(CHAOS_PAGE) python3 Tests/Stress/Chaos/mutants.py "$(ONLY)"
 
 load-mutants: ## Plant bugs in a copy of the cache's load path, which its unit tests must find (ONLY=join,…; 15 minutes)
 	@.ci/bootstrap python3
-	@SWIFT="$(SWIFT)" python3 Tests/Chaos/load_mutants.py "$(ONLY)"
+	@SWIFT="$(SWIFT)" python3 Tests/Stress/Chaos/load_mutants.py "$(ONLY)"
 
 fuzz: ## Give generated input to the parsers (ONLY=redis,cron,…; FUZZ_SECONDS=20 for each)
 	@.ci/bootstrap python3 tzdata $(LIBRARIES) libsnappy-dev
 	@.ci/say .build-fuzz "compiling the fuzzers" "5 minutes"
 	@HOLDFAST_TESTS=fuzzer $(COMPILE) .ci/quietly $(SWIFT) build --scratch-path .build-fuzz $(UNCHECKED) $(INSTRUMENTED) \
 		--traits Snappy --sanitize fuzzer --sanitize address -Xswiftc -sanitize=fuzzer --product HoldfastFuzz
-	@Tests/Fuzz/run .build-fuzz "$(FUZZ_SECONDS)"
+	@Tests/Stress/Fuzz/run .build-fuzz "$(FUZZ_SECONDS)"
 
 sanitize: ## Run the unit tests with the thread and address sanitizers (ONLY=cache,… or FILTER=name; SANITIZERS=thread for one)
 	@.ci/bootstrap $(LIBRARIES)
@@ -199,7 +199,7 @@ sanitize: ## Run the unit tests with the thread and address sanitizers (ONLY=cac
 		.ci/say .build-$$name "compiling the unit tests with the $$name sanitizer" "10 minutes"; \
 		HOLDFAST_TESTS=unit $(COMPILE) .ci/quietly $(SWIFT) build --scratch-path .build-$$name $(TRAITS) $(INSTRUMENTED) \
 			--sanitize $$name --product holdfastPackageTests && \
-			Tests/Sanitizers/run .build-$$name $$name || status=1; \
+			Tests/Stress/Sanitizers/run .build-$$name $$name || status=1; \
 	done; exit $${status:-0}
 
 check: ## Run the checks beyond .ci/run that your changes need (BASE=main; LIST=yes only names them)
@@ -212,8 +212,8 @@ lint: ## Check format, documentation and house rules
 	@.ci/house-rules
 	@.ci/kits.py
 	@.ci/release.py
-	@python3 Tests/Chaos/mutants.py --check
-	@python3 Tests/Chaos/load_mutants.py --check
+	@python3 Tests/Stress/Chaos/mutants.py --check
+	@python3 Tests/Stress/Chaos/load_mutants.py --check
 
 release: ## Check the version, the changelog and the build, and tag the last commit; pushes nothing (after `make traits`)
 	@HOLDFAST_TESTS=trait,$(ALSO) $(COMPILE) .ci/release.py --tag \
@@ -231,7 +231,7 @@ oldest: ## Test what uses other packages with the lowest versions that the manif
 
 platforms: ## Test with Swift 6.2, on emulated arm64, and in the images of Setup.md, as root (ONLY=swift-6.2,arm64,images; 2 hours)
 	@.ci/bootstrap python3 debootstrap
-	@HOLDFAST_ONLY= Tests/Platforms/run $(ONLY)
+	@HOLDFAST_ONLY= Tests/Tooling/Platforms/run $(ONLY)
 
 portability: ## Type-check the libraries and their tests with the headers of macOS and musl, after `make traits` (5 minutes)
 	@.ci/bootstrap python3-pip
@@ -254,11 +254,11 @@ check-docs: ## Build the API reference without compiling, directly after `make t
 
 check-manifests: ## Build and run the first sample of Setup.md with the manifest of the docs, from a clone without tags (RESOLVE_ONLY=yes compiles nothing)
 	@.ci/bootstrap python3 libhiredis-dev libsqlite3-dev
-	@python3 -B Tests/Documentation/manifests.py $(if $(filter yes,$(RESOLVE_ONLY)),--resolve-only)
+	@python3 -B Tests/Tooling/Documentation/manifests.py $(if $(filter yes,$(RESOLVE_ONLY)),--resolve-only)
 
 check-tutorial: ## Follow Docs/Tutorial.md as printed, against a clone of the last commit (3 minutes)
 	@.ci/bootstrap python3 libhiredis-dev libsqlite3-dev redis-server
-	@python3 -B Tests/Documentation/tutorial.py
+	@python3 -B Tests/Tooling/Documentation/tutorial.py
 
 format: ## Format the sources in place
 	@$(SWIFT) format --in-place --parallel --recursive Sources Tests Benchmarks Package.swift Examples/Sources Examples/VaporShop Examples/Package.swift

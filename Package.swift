@@ -390,23 +390,23 @@ if kinds.contains("fault") || kinds.contains("trait") {
     package.targets.append(program("CacheWorker", uses: uses, at: "Tests/Support/CacheWorker"))
     package.targets.append(program("StampedeWorker", uses: ["HoldfastKit"], at: "Tests/Support/StampedeWorker"))
     let services: Uses = ["HoldfastKit", "HoldfastViews", "PostgresTestSupport", "ShopAPI"]
-    let chaos = program("HoldfastChaos", uses: uses + stores + services, at: "Tests/Chaos")
+    let chaos = program("HoldfastChaos", uses: uses + stores + services, at: "Tests/Stress/Chaos")
     chaos.exclude = ["README.md", "load_mutants.py", "mutants.py", "Preload"]
     chaos.exclude += ["Soak/API", "Soak/C", "Soak/README.md", "Soak/Service", "Soak/compile"]
-    package.targets += [chaos, .target(name: "ShopAPI", path: "Tests/Chaos/Soak/API", swiftSettings: strict())]
+    package.targets += [chaos, .target(name: "ShopAPI", path: "Tests/Stress/Chaos/Soak/API", swiftSettings: strict())]
     tests("Tool/Soak", .trait, uses: ["HoldfastChaos", "ShopAPI"])
 }
 // The service of `make soak`, which needs the kind `fault` too. Like a user's program, it sees only the public API.
 if kinds.contains("soak") {
     let uses: Uses =
         ["HoldfastKit", "HoldfastHummingbird", "HoldfastPostgresCache"] + hummingbird
-    let service = Target.executableTarget(name: "SoakShop", path: "Tests/Chaos/Soak/Service", packageAccess: false)
+    let service = Target.executableTarget(name: "SoakShop", path: "Tests/Stress/Chaos/Soak/Service", packageAccess: false)
     service.dependencies = uses + ["ShopAPI", "CShop"]
     service.swiftSettings = [.treatAllWarnings(as: .error)]
-    package.targets += [service, .systemLibrary(name: "CShop", path: "Tests/Chaos/Soak/C")]
+    package.targets += [service, .systemLibrary(name: "CShop", path: "Tests/Stress/Chaos/Soak/C")]
 }
 if kinds.contains("optimised") {
-    let checks = program("HoldfastOptimisedChecks", uses: cache + ["HoldfastKit"], at: "Tests/Optimised")
+    let checks = program("HoldfastOptimisedChecks", uses: cache + ["HoldfastKit"], at: "Tests/Stress/Optimised")
     checks.exclude = ["run"]
     package.targets.append(checks)
 }
@@ -421,7 +421,7 @@ for name in kinds.contains("bench") ? ["Calls", "RowReader", "FleetReplica"] : [
 if kinds.contains("fuzzer") || kinds.contains("fuzz") {
     let uses: Uses = ["HoldfastCommands"]
     let fuzzers = kinds.contains("fuzzer") ? program("HoldfastFuzz", uses: uses) : module("HoldfastFuzz", uses: uses)
-    (fuzzers.path, fuzzers.exclude) = ("Tests/Fuzz", ["run", "Values/pickles.py", "Values/pickle.dict"])
+    (fuzzers.path, fuzzers.exclude) = ("Tests/Stress/Fuzz", ["run", "Values/pickles.py", "Values/pickle.dict"])
     if kinds.contains("fuzzer") { fuzzers.swiftSettings?.append(.unsafeFlags(["-parse-as-library"])) }
     package.targets.append(fuzzers)
 }

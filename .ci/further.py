@@ -18,7 +18,7 @@ BY_PATH = {
     "portability": r"^Sources/C/|HoldfastSystem/",
     "oldest": r"^Package\.swift$",
     "instructions": r"Holdfast/(Engine|Lease)/|HoldfastCache/(Memory/|Loading/|Claims/|(Shared)?Cache\.swift)|RedisClient/",
-    "fuzz": r"^Tests/Fuzz/|^Sources/.*(Parser|Decoder|Repl(y|ies)|Record|URL|Cron|JSON|Pickle|MessagePack|Snappy|/Format/|BusMessage)",
+    "fuzz": r"^Tests/Stress/Fuzz/|^Sources/.*(Parser|Decoder|Repl(y|ies)|Record|URL|Cron|JSON|Pickle|MessagePack|Snappy|/Format/|BusMessage)",
     "faults redis": r"HoldfastRedis(Client)?/|Faults/Locks/Redis/",
     "faults rediscache": r"HoldfastRedis(Cache|Client)/|Faults/Cache/RedisCache/",
     "faults postgres": r"HoldfastPostgres(Cache|Client)?/|Faults/Locks/Postgres/",
@@ -33,9 +33,9 @@ BY_PATH = {
     "faults optimised": r"^(Package\.swift|Packaging/build)$",
     "faults versions": r"^Sources/.*(\.lua$|RedisError)",
     "faults oldest,newest": r"^Sources/.*\.sql$",
-    "platforms": r"^Tests/Platforms/|^Sources/C/|IsolationBridge|/Size/RuntimeType",
-    "chaos": r"^Sources/(Locks|Clients)/|^Tests/Chaos/(?!Soak/)",
-    "soak": r"Holdfast(Cache|RedisCache|PostgresCache|KeyValue|Operators|Hummingbird|Web)/|HoldfastViews/Health/|^Tests/Chaos/Soak/",
+    "platforms": r"^Tests/Tooling/Platforms/|^Sources/C/|IsolationBridge|/Size/RuntimeType",
+    "chaos": r"^Sources/(Locks|Clients)/|^Tests/Stress/Chaos/(?!Soak/)",
+    "soak": r"Holdfast(Cache|RedisCache|PostgresCache|KeyValue|Operators|Hummingbird|Web)/|HoldfastViews/Health/|^Tests/Stress/Chaos/Soak/",
 }
 # The same for the text of a changed Swift file in Sources.
 BY_TEXT = {

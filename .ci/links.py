@@ -8,7 +8,7 @@ import re
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
-PAGES = ("*.md", "Docs/**/*.md", "Benchmarks/*.md", "Tests/Chaos/**/*.md", "Examples/*.md", "Examples/HTTP/*.md", "Examples/Sources/*/*.md")
+PAGES = ("*.md", "Docs/**/*.md", "Benchmarks/*.md", "Tests/Stress/Chaos/**/*.md", "Examples/*.md", "Examples/HTTP/*.md", "Examples/Sources/*/*.md")
 BLOCK = re.compile(r"^ *```.*?^ *```", re.MULTILINE | re.DOTALL)
 HEADING = re.compile(r"^#+ (.*)", re.MULTILINE)
 LINK = re.compile(r"\]\((?!<?[a-z]+:)([^)#\s]*)(?:#([^)\s]*))?\)")

@@ -32,7 +32,7 @@ COUNTERS = {
 ONE_PROCESSOR = ["taskset", "--cpu-list", str(max(os.sched_getaffinity(0)))]
 # A row is the median of so many rounds. SQLite removes ended requests at random, and the client of Redis has periodic work.
 ROUNDS = {"memory": 1, "SQLite": 5, "Redis": 5}
-# The operation of Tests/Optimised/Operations.swift, its store, and how often it is repeated.
+# The operation of Tests/Stress/Optimised/Operations.swift, its store, and how often it is repeated.
 ROWS = [
     ("lock", "memory", 10_000),
     ("lock", "SQLite", 2_000),

@@ -51,7 +51,7 @@ jobs:
         run: make test
       # `make test` limits the tests that run at once, which Swift 6.2 cannot do.
       - if: matrix.swift == '6.2'
-        run: make packages && Tests/Platforms/swift-6.2 .build
+        run: make packages && Tests/Tooling/Platforms/swift-6.2 .build
 
   vapor:
     name: Vapor

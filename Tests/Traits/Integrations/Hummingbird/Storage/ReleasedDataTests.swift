@@ -24,7 +24,8 @@ final class ReleasedDataTests: Sendable {
     }
 
     private static let versions = (1...7).map { "0.\($0)" }
-    private static let fixtures = URL(filePath: #filePath).appending(path: "../../../../../Fixtures").standardized
+    private static let fixtures = URL(filePath: #filePath)
+        .appending(path: "../../../../../Support/Fixtures").standardized
     private static let restore = """
         local dump = ARGV[2]:gsub('..', function(digits) return string.char(tonumber(digits, 16)) end)
         return redis.call('RESTORE', KEYS[1], ARGV[1], dump)

@@ -16,8 +16,8 @@ import subprocess
 import sys
 import time
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "Tests" / "Documentation"))
+ROOT = pathlib.Path(__file__).resolve().parents[3]
+sys.path.insert(0, str(ROOT / "Tests" / "Tooling" / "Documentation"))
 from manifests import PLACEHOLDER, make_clone, manifests
 
 TOOLCHAIN = pathlib.Path(shutil.which("swift") or "swift").resolve().parents[1]
@@ -34,7 +34,7 @@ URLS = {
 
 def run(root: pathlib.Path, *command: str, has_toolchain: bool = False) -> None:
     environment = os.environ | {"SHARED": str(TOOLCHAIN) if has_toolchain else ""}
-    command = (str(ROOT / "Tests/Platforms/in-root"), str(root), "bookworm", *command)
+    command = (str(ROOT / "Tests/Tooling/Platforms/in-root"), str(root), "bookworm", *command)
     result = subprocess.run(command, env=environment, capture_output=True, encoding="utf-8", check=False)
     if result.returncode:
         sys.exit(f"{result.stdout[-3000:]}{result.stderr[-3000:]}images: `{' '.join(command[3:])}` failed")

@@ -18,7 +18,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 COPY = ROOT / ".build-chaos" / "mutants"
 BEGIN, END = "<!-- table of make mutants: begin -->\n", "<!-- table of make mutants: end -->"
 

@@ -23,10 +23,10 @@ import subprocess
 import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / ".ci"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[3] / ".ci"))
 from modulemaps import module_map_flags
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+ROOT = pathlib.Path(__file__).resolve().parents[3]
 CONTEXT = pathlib.Path(__file__).with_name("Context")
 REFERENCE = ROOT / "Docs" / "Reference.docc"
 # The modules that only `make traits` compiles completely.

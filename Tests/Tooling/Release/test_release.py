@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 import unittest
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+ROOT = pathlib.Path(__file__).resolve().parents[3]
 VERSION = "Sources/Base/HoldfastCore/Release.swift"
 SWIFT = """#!/bin/sh
 [ "$1" != test ] || { eval "${DURING_TESTS:-}"; exit; }

@@ -17,7 +17,7 @@ import threading
 from dataclasses import dataclass
 from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 COPY = ROOT / ".build-chaos" / "load-mutants"
 CACHE = Path("Sources/Cache/HoldfastCache")
 # The folders of Tests/Unit/Cache/Cache whose tests must find the bugs.
