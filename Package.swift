@@ -15,7 +15,7 @@ let libraries = [
     "HoldfastPostgres", "HoldfastPostgresCache", "HoldfastPostgresKit", "HoldfastVapor", "HoldfastVaporCommands",
     "HoldfastCompression", "HoldfastKit",
     "HoldfastHummingbird", "HoldfastHTTPClient", "HoldfastGRDB", "HoldfastMacros", "HoldfastPrometheus",
-    "HoldfastAlerts", "HoldfastServer", "HoldfastAccess", "HoldfastAudit", "HoldfastTesting",
+    "HoldfastAlerts", "HoldfastServer", "HoldfastAccess", "HoldfastAudit", "HoldfastTesting", "HoldfastContracts",
 ]
 // These need only HoldfastTiers themselves. Their products bring the cache that a program uses them with.
 let cacheParts = [
@@ -236,7 +236,8 @@ area("Tool", if: isLinux) {
     program("HoldfastServeTool", uses: ["HoldfastConsole"] + served + serverPackages + arguments)
     program("HoldfastDemoTool", uses: terminal + ["HoldfastSQLiteLocks"])
 }
-package.targets.append(module("HoldfastTesting", uses: cache))
+package.targets.append(module("HoldfastTesting", uses: tier))
+package.targets.append(module("HoldfastContracts", uses: tier + ["HoldfastTesting"]))
 
 // MARK: Tests, in Tests/KIND/AREA/SUBJECT. HOLDFAST_TESTS narrows the kinds, HOLDFAST_ONLY the subjects.
 
@@ -253,7 +254,7 @@ let web = hummingbird + httpClient + use("HummingbirdTesting", from: "hummingbir
 
 package.targets.append(.target(name: "CHoldfastTestDefaults", path: "Tests/Support/Defaults", publicHeadersPath: "."))
 support("HoldfastTestSupport", in: "Common")
-support("CacheTestSupport", in: "Cache", uses: ["HoldfastTestSupport", "HoldfastKeyValue", "HoldfastViews"])
+support("CacheTestSupport", in: "Cache", uses: cache + ["HoldfastTestSupport", "HoldfastKeyValue", "HoldfastViews"])
 support("RedisTestSupport", in: "Redis", uses: ["HoldfastTestSupport", "HoldfastOperators"] + redis)
 support("TierTestSupport", in: "Tiers", uses: ["HoldfastTestSupport"] + tiers, exclude: ["hazelcast_member.py"])
 support("PostgresTestSupport", in: "Postgres", uses: ["HoldfastTestSupport", "HoldfastPostgres"], exclude: ["SQL"])
@@ -275,28 +276,32 @@ tests("Base/System", .unit)
 tests("Clients/Connection", .unit, .integration, uses: ["HoldfastConnection"] + nio)
 tests("Locks/Engine", .unit, uses: recorders)
 tests("Locks/SQLite", .integration, uses: ["HoldfastGRDB", "HoldfastSQLiteLocks"])
-tests("Locks/Redis", .unit, .integration, uses: ["RedisTestSupport"])
+tests("Locks/Redis", .unit, uses: ["HoldfastRedis"] + nio)
+tests("Locks/Redis", .integration, uses: ["RedisTestSupport"])
 tests("Locks/Redis", .fault, uses: ["RedisTestSupport"], scripts: ["Partners"])
 tests("Locks/Postgres", .unit, .integration, .fault, uses: ["PostgresTestSupport"])
 tests("Locks/PostgresOrders", .fault, uses: ["PostgresTestSupport"])
 tests("Locks/ZooKeeper", .unit, uses: ["ZooKeeperTestSupport"] + recorders)
 tests("Locks/ZooKeeper", .fault, uses: ["ZooKeeperTestSupport"] + recorders, scripts: ["Partners"])
-tests("Cache/Cache", .unit, .fault, uses: ["CacheTestSupport", "CacheTraces", "HoldfastRuntime"] + recorders)
-tests("Cache/RedisCache", .unit, .integration, uses: ["RedisTestSupport"])
-tests("Cache/RedisCache", .fault, uses: ["RedisTestSupport", "CacheTestSupport"])
+let cacheTests: Uses = ["CacheTestSupport", "CacheTraces", "HoldfastRuntime"] + recorders
+tests("Cache/Cache", .unit, uses: cacheTests + ["HoldfastContracts"])
+tests("Cache/Cache", .fault, uses: cacheTests)
+tests("Cache/RedisCache", .unit, uses: ["HoldfastRedisCache"])
+tests("Cache/RedisCache", .integration, .fault, uses: ["RedisTestSupport", "CacheTestSupport"])
 let postgresCache: Uses = ["PostgresTestSupport", "HoldfastPostgresCache", "HoldfastKit", "HoldfastPostgresKit"]
 tests("Cache/PostgresCache", .integration, uses: postgresCache + ["CacheTestSupport"] + recorders)
 tests("Cache/FileCache", .integration, uses: ["HoldfastFileCache", "HoldfastSQLiteLocks"])
-tests("Cache/Memcached", .unit, uses: ["HoldfastMemcached"])
+tests("Cache/Memcached", .unit, uses: cache + ["HoldfastMemcached"])
 tests("Cache/Memcached", .integration, uses: ["HoldfastMemcached"], scripts: ["Partners"])
-tests("Cache/NATS", .unit, .integration, .trait, uses: ["HoldfastNATS"] + tls + signatures)
-tests("Cache/Tiers", .unit, uses: ["HoldfastHazelcast", "HoldfastMemcached", "HoldfastNATS"])
-tests("Values/Codec", .unit, uses: ["HoldfastCodec"])
+tests("Cache/NATS", .unit, uses: cache + ["HoldfastNATS"])
+tests("Cache/NATS", .integration, .trait, uses: ["HoldfastNATS"] + tls + signatures)
+tests("Cache/Tiers", .unit, uses: cache + ["HoldfastHazelcast", "HoldfastMemcached", "HoldfastNATS"])
+tests("Values/Codec", .unit, uses: cache + ["HoldfastCodec"])
 tests("Values/Codec", .integration, uses: ["HoldfastCodec"], scripts: ["Pickle/Partners"])
 tests("Values/Python", .unit, uses: ["HoldfastPython", "HoldfastCodec"])
 let pythonScripts = ["Partners", "codecs", "codecs.py", "tiers", "tiers.py"]
 tests("Values/Python", .trait, uses: ["HoldfastPython", "HoldfastCodec", "RedisTestSupport"], scripts: pythonScripts)
-let kit: Uses = ["HoldfastKit", "RedisTestSupport"]
+let kit: Uses = ["HoldfastKit", "RedisTestSupport", "CacheTestSupport"]
 tests(
     "Integrations/Kit",
     .integration,
@@ -304,20 +309,20 @@ tests(
     uses: kit + ["HoldfastFileCache"] + configuration + lifecycle + recorders
 )
 tests("Integrations/Alerts", .unit, .integration, uses: ["HoldfastAlerts"])
-tests("Integrations/Prometheus", .unit, uses: ["HoldfastPrometheus"] + recorders)
+tests("Integrations/Prometheus", .unit, uses: cache + ["HoldfastPrometheus"] + recorders)
 tests("Integrations/GRDB", .integration, uses: ["HoldfastGRDB"])
 tests("Integrations/Recipes", .integration, uses: ["HoldfastKit", "RedisTestSupport"])
-tests("Integrations/Macros", .trait, uses: ["HoldfastMacros"])
+tests("Integrations/Macros", .trait, uses: ["HoldfastMacros", "CacheTestSupport"])
 tests("Integrations/HTTPClient", .trait, uses: ["HoldfastHTTPClient"])
 let website: Uses = ["WebTestSupport", "HoldfastGRDB", "HoldfastMacros"]
 tests(
     "Integrations/Hummingbird",
     .trait,
-    uses: website + redis + postgresCache + recorders + ["CacheTestSupport", "KeyTestSupport"]
+    uses: website + postgresCache + recorders + ["CacheTestSupport", "KeyTestSupport", "RedisTestSupport"]
 )
 tests("Server/Access", .unit, uses: ["HoldfastAccess"])
 tests("Server/Audit", .unit, uses: ["HoldfastAudit"])
-tests("Server/Server", .unit, uses: ["HoldfastServer", "HoldfastViews"])
+tests("Server/Server", .unit, uses: ["HoldfastServer", "HoldfastViews", "CacheTestSupport"])
 if isLinux {
     support("CommandTestSupport", in: "Command", uses: ["PostgresTestSupport", "HoldfastCommands"])
     let servers: Uses = ["RedisTestSupport", "PostgresTestSupport"]
@@ -333,7 +338,7 @@ if isLinux {
     tests("Cache/Tiers", .trait, uses: ["TierTestSupport"])
     let workers: Uses = ["TierTestSupport", "CacheTestSupport", "CacheWorker", "StampedeWorker"]
     tests("Cache/Tiers", .fault, uses: workers + commands, scripts: ["Partners"])
-    tests("Values/Values", .trait, uses: values + commands)
+    tests("Values/Values", .trait, uses: values + commands + ["CacheTestSupport"])
     tests("Server/Server", .trait, uses: server + commands, scripts: ["Clients", "Conformance", "Load", "Outage"])
     tests("Tool/Commands", .unit, .integration, .fault, uses: commands + ["RedisTestSupport"])
 }
@@ -400,13 +405,18 @@ if kinds.contains("fault") || kinds.contains("trait") {
 if kinds.contains("soak") {
     let uses: Uses =
         ["HoldfastKit", "HoldfastHummingbird", "HoldfastPostgresCache"] + hummingbird
-    let service = Target.executableTarget(name: "SoakShop", path: "Tests/Stress/Chaos/Soak/Service", packageAccess: false)
+    let service = Target.executableTarget(
+        name: "SoakShop",
+        path: "Tests/Stress/Chaos/Soak/Service",
+        packageAccess: false
+    )
     service.dependencies = uses + ["ShopAPI", "CShop"]
     service.swiftSettings = [.treatAllWarnings(as: .error)]
     package.targets += [service, .systemLibrary(name: "CShop", path: "Tests/Stress/Chaos/Soak/C")]
 }
 if kinds.contains("optimised") {
-    let checks = program("HoldfastOptimisedChecks", uses: cache + ["HoldfastKit"], at: "Tests/Stress/Optimised")
+    let uses = cache + ["HoldfastKit", "HoldfastRedisClient"] + nio
+    let checks = program("HoldfastOptimisedChecks", uses: uses, at: "Tests/Stress/Optimised")
     checks.exclude = ["run"]
     package.targets.append(checks)
 }
@@ -505,7 +515,9 @@ func use(_ names: String..., from package: String? = nil, if traits: String...) 
         let name = "\(folder.split(separator: "/")[1])\(kind.rawValue)Tests"
         guard subjects.isEmpty || subjects.contains(where: name.lowercased().contains) else { continue }
         let path = "Tests/\(kind.rawValue)\([.fault, .trait].contains(kind) ? "s" : "")/\(folder)"
-        let uses = base + ["HoldfastTesting", "HoldfastTestSupport", "CHoldfastTestDefaults"] + uses
+        // A unit test compiles the cache and the contracts only if its subject lists them.
+        let shared: Uses = kind == .unit ? [] : ["HoldfastCache", "HoldfastContracts"]
+        let uses = base + ["HoldfastTesting", "HoldfastTestSupport", "CHoldfastTestDefaults"] + shared + uses
         let target = Target.testTarget(name: name, dependencies: uses, path: path, swiftSettings: strict())
         target.exclude = scripts
         package.targets.append(target)

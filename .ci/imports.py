@@ -19,7 +19,7 @@ ENGINES |= {"HoldfastEviction", "HoldfastTiers", "HoldfastCache", "HoldfastRunti
 EXCEPTIONS = {("HoldfastPython", "HoldfastRedisCache")}
 # They make stores and tiers from a URL.
 KITS = {"HoldfastKit", "HoldfastPostgresKit"}
-TESTING = "HoldfastTesting"
+TESTING = ["HoldfastTesting", "HoldfastContracts"]
 C_LIBRARIES = {"Glibc", "Musl", "Darwin"}
 IMPORT = re.compile(r"\s*(?:@\w+(?:\(\w+\))? )*(?:\w+ )?import (?:(?:struct|class|enum|protocol|func|var|let|typealias) )?(\w+)")
 CACHE = ROOT / "Sources" / "Cache" / "HoldfastCache"
@@ -29,8 +29,8 @@ AREA_OF = {folder.name: area for area in AREAS for folder in (ROOT / "Sources" /
 
 def arrow_problem(module: str, imported: str) -> str | None:
     """Why a module must not import another one."""
-    if imported == TESTING:
-        return f"only tests import {TESTING}"
+    if imported in TESTING and module not in TESTING:
+        return f"only tests import {imported}"
     if module not in AREA_OF or imported not in AREA_OF:
         return None
     area, other = AREA_OF[module], AREA_OF[imported]
@@ -90,7 +90,7 @@ def main() -> int:
     findings = [
         f"Sources/{path.name}:1: a module belongs in one of the areas {', '.join(AREAS)}"
         for path in (ROOT / "Sources").iterdir()
-        if path.is_dir() and path.name not in [*AREAS, TESTING]
+        if path.is_dir() and path.name not in [*AREAS, *TESTING]
     ]
     findings += [f"{path.relative_to(ROOT)}:1: a file belongs in a module" for path in ROOT.glob("Sources/*/*.swift") if path.parent.name in AREAS]
     findings += folder_findings()

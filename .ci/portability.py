@@ -76,7 +76,7 @@ def imported(files: Iterable[pathlib.Path]) -> set[str]:
 
 LIBRARIES = {
     folder.name: folder
-    for folder in [ROOT / "Sources" / "HoldfastTesting", *ROOT.glob("Sources/*/Holdfast*/")]
+    for folder in [*ROOT.glob("Sources/Holdfast*/"), *ROOT.glob("Sources/*/Holdfast*/")]
     if (folder.parent.name != "Tool" or folder.name in ("HoldfastTerminal", "HoldfastStoreCommands")) and "Macros" not in folder.name
 }
 SUPPORT = {name: ROOT / "Tests" / "Support" / it for name, it in re.findall(r'support\("(\w+)", in: "(\w+)"', MANIFEST)}

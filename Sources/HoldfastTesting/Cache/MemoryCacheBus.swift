@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
 public import HoldfastCore
+public import HoldfastTiers
 import Synchronization
 
 /// A bus in memory for tests of caches, which can simulate faults.

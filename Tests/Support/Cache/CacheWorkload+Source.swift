@@ -2,7 +2,7 @@
 
 package import HoldfastCache
 import HoldfastCore
-package import HoldfastTestSupport
+import HoldfastTestSupport
 import HoldfastTesting
 import Synchronization
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-package import HoldfastTestSupport
+import HoldfastTestSupport
 import HoldfastTesting
 
 /// A history, and what the checker says about it.

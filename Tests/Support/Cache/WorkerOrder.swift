@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
-package import HoldfastTestSupport
+import HoldfastTestSupport
 import HoldfastTesting
 
 /// What the program `CacheWorker` is to do; its argument, as JSON.

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastContracts
 import HoldfastCore
 import HoldfastRedis
 import HoldfastRedisCache
 import HoldfastTestSupport
-import HoldfastTesting
 import RedisTestSupport
 import Testing
 

@@ -3,9 +3,9 @@
 import CommandTestSupport
 import HoldfastCache
 import HoldfastConsole
+import HoldfastContracts
 import HoldfastNATS
 import HoldfastTestSupport
-import HoldfastTesting
 import Testing
 import TierTestSupport
 

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Holdfast
+import HoldfastContracts
 import HoldfastCore
 import HoldfastRedis
 import HoldfastTestSupport
-import HoldfastTesting
 import RedisTestSupport
 import Synchronization
 import Testing

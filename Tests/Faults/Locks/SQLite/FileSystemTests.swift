@@ -2,10 +2,10 @@
 
 import CommandTestSupport
 import Foundation
+import HoldfastContracts
 import HoldfastCore
 import HoldfastSQLiteLocks
 import HoldfastTestSupport
-import HoldfastTesting
 import Testing
 
 /// The embedded store on file systems that are read-only or full; mounted for the test, and only by root.

@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastContracts
 import HoldfastCore
 import HoldfastPostgres
 import HoldfastRedis
 import HoldfastSQLiteLocks
 import HoldfastTestSupport
-import HoldfastTesting
 import HoldfastZooKeeper
 import PostgresTestSupport
 import Testing

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastContracts
 import HoldfastCore
 import HoldfastRedis
 import HoldfastTestSupport
-import HoldfastTesting
 import RedisTestSupport
 import Testing
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastContracts
 import HoldfastFileCache
 import HoldfastTestSupport
-import HoldfastTesting
 import Testing
 
 #if canImport(FoundationEssentials)

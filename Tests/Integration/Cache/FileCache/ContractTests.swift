@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastContracts
 import HoldfastFileCache
-import HoldfastTesting
 import Testing
 
 @Suite("The file cache keeps the contract", .timeLimit(.minutes(15)))

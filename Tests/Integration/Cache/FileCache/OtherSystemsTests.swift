@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastContracts
 import HoldfastFileCache
 import HoldfastSQLiteClient
-import HoldfastTesting
 import Testing
 
 @Suite("The file cache on other systems", .timeLimit(.minutes(15)))

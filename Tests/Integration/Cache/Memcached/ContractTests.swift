@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastContracts
 import HoldfastMemcached
 import HoldfastTestSupport
-import HoldfastTesting
 import Testing
 
 @Suite("MemcachedTier keeps the contract", .timeLimit(.minutes(5)))

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastContracts
 import HoldfastNATS
 import HoldfastTestSupport
-import HoldfastTesting
 import Testing
 
 @Suite("The only listed server of a NATS cluster dies", .timeLimit(.minutes(15)))

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastContracts
 import HoldfastCore
 import HoldfastNATS
 import HoldfastTestSupport
-import HoldfastTesting
 import Testing
 
 @Suite("A bus on NATS", .timeLimit(.minutes(15)))

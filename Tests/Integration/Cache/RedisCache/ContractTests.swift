@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastContracts
 import HoldfastRedis
 import HoldfastRedisCache
 import HoldfastTestSupport

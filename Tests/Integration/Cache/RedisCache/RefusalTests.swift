@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastContracts
 import HoldfastRedis
 import HoldfastRedisCache
 import HoldfastTestSupport
-import HoldfastTesting
 import RedisTestSupport
 import Synchronization
 import Testing

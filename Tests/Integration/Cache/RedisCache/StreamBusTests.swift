@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCache
+import HoldfastContracts
 import HoldfastRedisCache
 import HoldfastTestSupport
-import HoldfastTesting
 import RedisTestSupport
 import Testing
 

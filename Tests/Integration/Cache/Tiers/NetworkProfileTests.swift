@@ -2,6 +2,7 @@
 
 // Before Swift 6.3, a test cannot pass values to a process of its own.
 #if compiler(>=6.3)
+import CacheTestSupport
 import Holdfast
 import HoldfastCache
 import HoldfastCore

@@ -2,9 +2,9 @@
 
 import CommandTestSupport
 import HoldfastCache
+import HoldfastContracts
 import HoldfastNATS
 import HoldfastTestSupport
-import HoldfastTesting
 import Testing
 import TierTestSupport
 

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Foundation
+import HoldfastContracts
 import HoldfastCore
 import HoldfastSQLiteClient
 import HoldfastSQLiteLocks
 import HoldfastSystem
 import HoldfastTestSupport
-import HoldfastTesting
 import Testing
 
 /// The store without `/proc`, as on macOS, and with an old SQLite.

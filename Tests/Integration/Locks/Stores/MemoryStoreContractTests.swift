@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import Holdfast
+import HoldfastContracts
 import HoldfastCore
 import HoldfastTestSupport
 import HoldfastTesting

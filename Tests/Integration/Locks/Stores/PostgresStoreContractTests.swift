@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastContracts
 import HoldfastCore
 import HoldfastPostgres
 import HoldfastTestSupport
-import HoldfastTesting
 import PostgresTestSupport
 import Testing
 

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastContracts
 import HoldfastCore
 import HoldfastSQLiteLocks
 import HoldfastTestSupport
-import HoldfastTesting
 import Testing
 
 @Suite("SQLiteLockStore keeps the contract", .timeLimit(.minutes(15)))

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+import HoldfastContracts
 import HoldfastCore
 import HoldfastTestSupport
-import HoldfastTesting
 import HoldfastZooKeeper
 import Testing
 

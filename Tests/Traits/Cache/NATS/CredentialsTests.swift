@@ -3,10 +3,10 @@
 #if Encryption
 @preconcurrency import Crypto
 import HoldfastCache
+import HoldfastContracts
 import HoldfastNATS
 import HoldfastSystem
 import HoldfastTestSupport
-import HoldfastTesting
 import Testing
 
 #if canImport(FoundationEssentials)

@@ -2,9 +2,9 @@
 
 #if HTTPClient
 import HoldfastCache
+import HoldfastContracts
 import HoldfastNATS
 import HoldfastTestSupport
-import HoldfastTesting
 import NIOCore
 import NIOSSL
 import Testing

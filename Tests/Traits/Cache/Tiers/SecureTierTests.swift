@@ -2,10 +2,10 @@
 
 #if TLS
 import HoldfastCache
+import HoldfastContracts
 import HoldfastNATS
 import HoldfastSystem
 import HoldfastTestSupport
-import HoldfastTesting
 import Testing
 import TierTestSupport
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Configuration && ServiceLifecycle
+import CacheTestSupport
 import HoldfastTestSupport
 import Configuration
 import HoldfastKit

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Macros
+import CacheTestSupport
 import HoldfastMacros
 import HoldfastTestSupport
 import HoldfastTesting

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 #if Encryption
+import CacheTestSupport
 import Foundation
 import HoldfastCache
 import HoldfastEncryption

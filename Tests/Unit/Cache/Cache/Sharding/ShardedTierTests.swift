@@ -2,6 +2,7 @@
 
 import CacheTestSupport
 import HoldfastCache
+import HoldfastContracts
 import HoldfastCore
 import HoldfastTestSupport
 import HoldfastTesting

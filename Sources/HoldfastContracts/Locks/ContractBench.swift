@@ -2,6 +2,7 @@
 
 import Holdfast
 import HoldfastCore
+import HoldfastTesting
 import Synchronization
 
 /// Two clients of one store, with helper functions for test cases.

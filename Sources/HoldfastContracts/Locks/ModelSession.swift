@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 import HoldfastCore
+import HoldfastTesting
 
 /// The state of one ``ModelRun``.
 struct ModelSession {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastCore
+import HoldfastTiers
 
 extension TierContract {
     /// Keys with special characters that a tier could misinterpret.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-public import HoldfastCache
 import HoldfastCore
+public import HoldfastTiers
 import Synchronization
 
 /// The contracts of `CacheTier` and `CacheBus`, as one test case for each guarantee.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastCache
 import HoldfastCore
+import HoldfastTiers
 
 extension TierContract {
     /// Writes, and the conditions under which they are accepted.

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
 
-import HoldfastTesting
-
 extension StoreContract.Case {
     /// The length of leases that run out in this case on a store in real time: each step has seconds for itself.
     package var calmLease: Duration {
