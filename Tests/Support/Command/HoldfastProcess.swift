@@ -176,8 +176,11 @@ extension TestDirectory {
             "PATH=\(Environment.process["PATH"] ?? "/usr/bin:/bin")", "HOME=\(self.path)", "D=\(self.path)",
             "HOLDFAST=\(HoldfastProcess.program)", "HOLDFAST_STORE=\(store ?? "sqlite:\(self.path)/locks.db")",
         ]
+        let output = self.fresh("output")
+        defer { TestOutput.record(Self.text(of: output)) }
+        let redirected = ["/bin/sh", "-c", #"exec "$@" >>"$0" 2>&1"#, output]
         let child = try GuardedChild(
-            (launcher + ["/bin/sh", "-c", script]).map { CText($0) },
+            (redirected + launcher + ["/bin/sh", "-c", script]).map { CText($0) },
             environment: environment.map { CText($0) },
             deadline: BootTime.now + 240_000_000_000
         )

@@ -3,7 +3,7 @@
 import HoldfastCore
 import HoldfastSystem
 package import Logging
-import Synchronization
+package import Synchronization
 
 /// How important a line of the log is.
 package enum LogLevel: Sendable, Comparable {
@@ -36,7 +36,15 @@ extension LogSink {
 package final class StandardErrorLog: LogSink {
     /// The log of all services of the process.
     package static let shared = StandardErrorLog { line in
-        try? FileDescriptor(borrowing: 2).write(Array("\(WallClock.timestamp) \(line)\n".utf8))
+        let write = StandardErrorLog.destination.withLock { $0 }
+        write("\(WallClock.timestamp) \(line)\n")
+    }
+
+    /// Writes the lines of ``shared``.
+    ///
+    /// The test runner replaces it, to show each line with the test that logged it.
+    package static let destination = Mutex<@Sendable (String) -> Void> { line in
+        try? FileDescriptor(borrowing: 2).write(Array(line.utf8))
     }
 
     private static let limit = try? RateLimit(1, per: .seconds(10), burst: 4)

@@ -6,3 +6,8 @@
 __attribute__((constructor)) static void limit_width(void) {
     setenv("SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH", "6", 0);
 }
+
+// Defined in TestOutput.swift. Swift Testing has no hook that runs before the first test.
+void holdfast_capture_log(void);
+
+__attribute__((constructor)) static void capture_log(void) { holdfast_capture_log(); }
