@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Counts the statements of cold misses on a private PostgreSQL."""
+"""A private PostgreSQL server for benchmarks."""
 
 import contextlib
 import os
@@ -9,8 +9,6 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
-
-MISSES = 5000
 
 
 def run(*command: str, text: str = "") -> str:
@@ -39,18 +37,3 @@ def private_server(*settings: str) -> Iterator[str]:
             yield f"postgres://postgres@/postgres?host={folder}"
         finally:
             control("stop", "-m", "immediate")
-
-
-def per_hundred_misses(program: str, processes: int) -> int:
-    """Counts all calls of Holdfast's functions while one of the processes loads, those of periodic work too."""
-    with private_server("shared_preload_libraries=pg_stat_statements") as url, contextlib.ExitStack() as others:
-        run(program, url, "cold", "1")
-        for _ in range(processes - 1):
-            idle = others.enter_context(subprocess.Popen([program, url, "idle", "600"], stdout=subprocess.PIPE))
-            others.callback(idle.terminate)
-            if not idle.stdout or not idle.stdout.readline():
-                raise RuntimeError("an idle process has not started")
-        run("psql", url, "-c", "CREATE EXTENSION pg_stat_statements; SELECT pg_stat_statements_reset()")
-        run(program, url, "cold", str(MISSES))
-        calls = run("psql", url, "-Atc", "SELECT sum(calls) FROM pg_stat_statements WHERE query LIKE '%holdfast%'")
-        return round(100 * int(calls) / MISSES)

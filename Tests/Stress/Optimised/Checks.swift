@@ -34,6 +34,7 @@ struct Checks {
                 try await checks.immediateLoads(in: first.caches)
                 try await checks.changes()
                 try await checks.invalidations()
+                try checks.refusalOfTLS()
             }
         }
         print("optimised: locks and shared caches work on \(url)")
@@ -46,6 +47,16 @@ struct Checks {
             }
         }
         (self.locks, self.own, self.other) = ([first.locks, second.locks], caches[0], caches[1])
+    }
+
+    /// This is the only build of `.ci/run` without the trait TLS.
+    private func refusalOfTLS() throws {
+        do {
+            _ = try HoldfastService(url: "rediss://localhost")
+        } catch  where "\(error)".contains("build with the package trait TLS") {
+            return
+        }
+        throw Failure(description: "a build without TLS accepted rediss://")
     }
 
     // MARK: - Locks

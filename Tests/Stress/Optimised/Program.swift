@@ -2,7 +2,7 @@
 
 import HoldfastSystem
 
-/// `URL` runs the ``Checks``, and `URL OPERATION COUNT` repeats one of the ``Operations``.
+/// `URL` runs the ``Checks``, and `URL WORKLOAD TASKS CALLS` runs a ``Workload``.
 @main enum Program {
     /// Not asynchronous, because valgrind 3.19 crashes in the main loop of Dispatch.
     static func main() {
@@ -11,12 +11,12 @@ import HoldfastSystem
             do {
                 if arguments.count == 1 {
                     try await Checks.run(on: arguments[0])
-                } else if arguments.count == 3, let operation = Operations(rawValue: arguments[1]),
-                    let count = Int(arguments[2])
+                } else if arguments.count == 4, let workload = Workload(rawValue: arguments[1]),
+                    let tasks = Int(arguments[2]), let calls = Int(arguments[3])
                 {
-                    try await operation.run(times: count, on: arguments[0])
+                    try await workload.run(CountedRun(tasks: tasks, calls: calls), on: arguments[0])
                 } else {
-                    print("give the URL of an empty store, and perhaps an operation and a count")
+                    print("usage: URL-OF-AN-EMPTY-STORE [WORKLOAD TASKS CALLS]")
                     exit(2)
                 }
                 exit(0)
