@@ -21,7 +21,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [lint, test, traits, optimised]
+        part: [lint, test, optimised]
     steps:
       - uses: actions/checkout@v5
       - run: apt-get update -q && apt-get install -y -q make

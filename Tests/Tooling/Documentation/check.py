@@ -2,11 +2,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Type-checks every Swift sample of README.md and Docs against the compiled modules.
 
-    check.py MODULES            the pages for which the modules of `make test` suffice
-    check.py MODULES --traits   the other pages: those that import one of TRAIT_MODULES
+    check.py MODULES            all pages
     check.py MODULES PAGE...    these pages
 
-MODULES is the folder of compiled modules, such as .build/debug/Modules. A sample is a block that begins with ```swift; one
+MODULES has the modules of a build with all traits, such as .build-traits/debug/Modules. A sample is a block that begins with ```swift; one
 with more on that line is left to manifests.py or tutorial.py, or shows other libraries. The samples of a page share their imports.
 Statements become the body of an asynchronous function; a sample with @main, @Test or an extension stands by itself.
 Context/Common.swift, and Context/PAGE.swift for one page, declare what samples use without saying where it comes from.
@@ -29,12 +28,6 @@ from modulemaps import module_map_flags
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 CONTEXT = pathlib.Path(__file__).with_name("Context")
 REFERENCE = ROOT / "Docs" / "Reference.docc"
-# The modules that only `make traits` compiles completely.
-TRAIT_MODULES = {
-    "AsyncHTTPClient", "Configuration", "HoldfastCodec", "HoldfastCompression", "HoldfastEncryption", "HoldfastHTTPClient",
-    "HoldfastHummingbird", "HoldfastMacros", "HoldfastPython", "HoldfastServer", "Hummingbird", "NIOSSL", "Vapor",
-}
-IMPORT = re.compile(r"^(?:public )?import (?:struct |class |enum |protocol )?(\w+)", re.MULTILINE)
 SAMPLE = re.compile(r"^```swift *\n(.*?)^```", re.MULTILINE | re.DOTALL)
 STANDS_ALONE = re.compile(r"^(@main|@Test |(public |package |private )?(extension|protocol|actor) )", re.MULTILINE)
 STAND_INS = re.compile(r"^import (FluentPostgresDriver|Queues)$")  # Context/Vapor.swift declares what samples use of these
@@ -75,11 +68,6 @@ def context(page: pathlib.Path) -> list[pathlib.Path]:
     """The files that are compiled with the samples of a page."""
     subject = REFERENCE.stem if REFERENCE in page.parents else page.stem
     return [file for file in (CONTEXT / "Common.swift", CONTEXT / f"{subject}.swift") if file.exists()]
-
-
-def needs_traits(page: pathlib.Path) -> bool:
-    texts = [source(page)[0], *(file.read_text(encoding="utf-8") for file in context(page))]
-    return not TRAIT_MODULES.isdisjoint(IMPORT.findall("\n".join(texts)))
 
 
 def compiler(modules: pathlib.Path) -> list[str]:
@@ -129,11 +117,7 @@ def main() -> int:
     if len(sys.argv) < 2:
         sys.exit(__doc__)
     command, names = compiler(pathlib.Path(sys.argv[1])), sys.argv[2:]
-    if names in ([], ["--traits"]):
-        pages = [ROOT / "README.md", *sorted((ROOT / "Docs").rglob("*.md"))]
-        pages = [page for page in pages if needs_traits(page) == bool(names)]
-    else:
-        pages = [pathlib.Path(name).resolve() for name in names]
+    pages = [pathlib.Path(name).resolve() for name in names] or [ROOT / "README.md", *sorted((ROOT / "Docs").rglob("*.md"))]
     with concurrent.futures.ThreadPoolExecutor(min(os.cpu_count() or 1, 4)) as pool:
         results = [pool.submit(check, page, command) for page in pages if source(page)[1]]
     return 0 if all(result.result() for result in results) else 1

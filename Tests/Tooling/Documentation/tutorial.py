@@ -1,9 +1,14 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: Apache-2.0
-"""Follows Docs/Tutorial.md as printed, in one shell and against a clone of the last commit. Only the port of its Redis differs."""
+"""tutorial.py BUILD: follows Docs/Tutorial.md as printed, in one shell. Only the port of its Redis differs.
+
+`swift build` is replaced by a command that compiles the tutorial's program against the modules in BUILD, the folder of
+`make optimised`. That saves compiling Holdfast again. manifests.py tries the real `swift build` with the manual's manifest.
+"""
 
 import pathlib
 import re
+import shlex
 import socket
 import subprocess
 import sys
@@ -12,7 +17,8 @@ import time
 from collections.abc import Callable
 
 from check import ROOT
-from manifests import ENVIRONMENT, PLACEHOLDER, make_clone, manifests
+from manifests import ENVIRONMENT
+from modulemaps import module_map_flags
 
 PORT = "6390"
 BLOCK = re.compile(r"^```(?:swift (\S+)|console)\n(.*?)^```", re.MULTILINE | re.DOTALL)
@@ -60,15 +66,21 @@ def free_port() -> str:
         return str(listener.getsockname()[1])
 
 
-def follow(script: str) -> tuple[list[list[str]], str]:
+def swift_function(build: pathlib.Path) -> str:
+    """Returns a shell function `swift`, which compiles Sources/App to the path that `swift build` would use."""
+    linked = shlex.split((build / "HoldfastOptimisedChecks.product/Objects.LinkFileList").read_text(encoding="utf-8"))
+    objects = [file for file in linked if "HoldfastOptimisedChecks" not in file]
+    compiler = ["swiftc", "-swift-version", "6", "-module-name", "App", "-I", str(build / "Modules"), *module_map_flags(build)]
+    command = shlex.join([*compiler, *objects, "-lhiredis", "-lsqlite3", "-o", ".build/debug/App"])
+    return f"swift() {{ mkdir -p .build/debug && {command} Sources/App/*.swift; }}\n"
+
+
+def follow(script: str, build: pathlib.Path) -> tuple[list[list[str]], str]:
     """The real output of each block of commands, and the errors."""
-    [(_, manifest)] = manifests()
     port = free_port()
-    with tempfile.TemporaryDirectory() as name:
-        package = pathlib.Path(name, "App")
-        package.mkdir()
-        (package / "Package.swift").write_text(manifest.replace(PLACEHOLDER, make_clone(package.parent)), encoding="utf-8")
-        command = ["bash", "-c", script.replace(PORT, port)]
+    with tempfile.TemporaryDirectory() as package:
+        pathlib.Path(package, "tutorial.sh").write_text(swift_function(build) + script.replace(PORT, port), encoding="utf-8")
+        command = ["bash", "tutorial.sh"]
         try:
             result = subprocess.run(command, cwd=package, env=ENVIRONMENT, capture_output=True, encoding="utf-8", timeout=1800, check=False)
         finally:
@@ -79,7 +91,7 @@ def follow(script: str) -> tuple[list[list[str]], str]:
 def main() -> None:
     start = time.monotonic()
     script, printed = read((ROOT / "Docs/Tutorial.md").read_text(encoding="utf-8"))
-    outputs, errors = follow(script)
+    outputs, errors = follow(script, build=pathlib.Path(sys.argv[1]).resolve())
     for (claim, holds), on_page, real in zip(CLAIMS, printed, outputs, strict=True):
         for origin, lines in (("the page shows", on_page), ("the commands print", real)):
             if not holds(lines):

@@ -32,7 +32,8 @@ class ReleaseTests(unittest.TestCase):
         (folder / ".gitconfig").write_text("[user]\nname = test\nemail = test@example.org\n")
         self.clone = folder / "clone"
         (self.clone / ".ci").mkdir(parents=True)
-        for path in ("Makefile", ".gitignore", ".ci/release.py", ".ci/quietly"):
+        (self.clone / "Tests").mkdir()
+        for path in ("Makefile", "Tests/checks.mk", ".gitignore", ".ci/release.py", ".ci/quietly"):
             shutil.copy(ROOT / path, self.clone / path)
         shutil.copy(ROOT / ".ci/vapor", self.clone / ".ci/vapor")
         shutil.copy("/bin/true", self.clone / ".ci/bootstrap")

@@ -61,7 +61,7 @@ class CheckTests(unittest.TestCase):
     def test_each_rule_has_its_goal_and_matches_a_file(self):
         paths = subprocess.check_output(["git", "ls-files"], cwd=ROOT, text=True).splitlines()
         for check, pattern in runpy.run_path(str(SCRIPT))["BY_PATH"].items():
-            self.assertIn(f"\n{check.split()[0]}:", (ROOT / "Makefile").read_text())
+            self.assertIn(f"\n{check.split()[0]}:", (ROOT / "Tests/checks.mk").read_text())
             self.assertTrue(any(re.search(pattern, path) for path in paths), check)
 
 
