@@ -23,8 +23,10 @@ export HOLDFAST_ONLY := $(ONLY)
 # A regular expression for the tests that `make test` runs, such as LockTableTests; all when empty.
 FILTER =
 export HOLDFAST_FILTER := $(value FILTER)
-# Without ONLY, a filter compiles only the subjects in which it can match.
-SUBJECTS = HOLDFAST_ONLY="$(or $(ONLY),$$(.ci/subjects.py "$$HOLDFAST_FILTER"))"
+# $(call choose-tests,KINDS) selects what the manifest declares. Without ONLY, FILTER decides the subjects.
+choose-tests = HOLDFAST_TESTS=$(1) HOLDFAST_ONLY="$(or $(ONLY),$$(.ci/subjects.py "$$HOLDFAST_FILTER" $(1)))"
+# VERBOSE=yes shows the output of all tests while they run.
+export HOLDFAST_VERBOSE := $(VERBOSE)
 # SwiftPM finds tests by an index, which needs nothing of Swift's own modules; to index those takes a quarter of the time.
 INDEX := -Xswiftc -index-ignore-system-modules -Xswiftc -index-ignore-clang-modules
 # The compiler's checks of its own intermediate code do not change the program; `Packaging/build` leaves them out too.
@@ -47,7 +49,7 @@ EXTRAS := --scratch-path "$(TRAITS_BUILD)" $(INDEX) $(UNCHECKED) $(DEBUG) \
 	--traits Tracing,ServiceLifecycle,Postgres,ZooKeeper,Configuration,Macros,Hummingbird,HTTPClient,LZ4,Snappy,Zstd,Encryption,Protobuf,YAML,TLS,ServerTLS
 
 # With ONE_BUILD=yes, as in .ci/run, `make test` compiles everything with all traits, and `make traits` uses that build.
-ifeq ($(ONE_BUILD),yes)
+ifdef ONE_BUILD
 TESTS := $(EXTRAS)
 TEST_KINDS := unit,integration,example,trait,fault,fuzz,soak
 TRAIT_KINDS := $(TEST_KINDS)
@@ -84,8 +86,8 @@ demo: ## Show crashes, readers and writers, and a deadlock
 
 unit: ## Run the unit tests, which need no server (FILTER=LockTableTests)
 	@.ci/bootstrap python3 $(LIBRARIES)
-	@.ci/say "$(BUILD)" "compiling the unit tests" "$(if $(ONLY)$(value FILTER),3,10) minutes"
-	@export HOLDFAST_TESTS=unit $(SUBJECTS); \
+	@.ci/say "$(BUILD)" "compiling the unit tests" "$(if $(ONLY)$(value FILTER),2,10) minutes"
+	@export $(call choose-tests,unit); \
 		$(COMPILE) .ci/quietly $(SWIFT) build $(TESTS) $(TEST_PRODUCTS) && .ci/test $(SWIFT) test $(TESTS) --skip-build
 
 # The libraries and servers of `make test`.
@@ -94,10 +96,10 @@ packages:
 
 test-build: packages
 	@.ci/say "$(BUILD)" "compiling the tests" "12 minutes"
-	@HOLDFAST_TESTS=$(TEST_KINDS) $(SUBJECTS) $(COMPILE) .ci/quietly $(SWIFT) build $(TESTS) $(TEST_PRODUCTS)
+	@$(call choose-tests,$(TEST_KINDS)) $(COMPILE) .ci/quietly $(SWIFT) build $(TESTS) $(TEST_PRODUCTS)
 
 test: test-build ## Run the unit and integration tests (ONLY=redis or FILTER=name)
-	@HOLDFAST_TESTS=$(TEST_KINDS) $(SUBJECTS) .ci/test $(SWIFT) test $(TESTS) --skip-build
+	@$(call choose-tests,$(TEST_KINDS)) .ci/test $(SWIFT) test $(TESTS) --skip-build
 
 check: ## Run the further checks that your changes need (LIST=yes)
 	@.ci/further.py "$(or $(BASE),main)" $(if $(filter yes,$(LIST)),--list)

@@ -15,6 +15,7 @@ import pathlib
 import platform
 import queue
 import re
+import signal
 import subprocess
 import sys
 import tempfile
@@ -229,11 +230,17 @@ for row, shared in {
     ROWS[f"{row}, server"] = (server, shared)
 
 
-def toolchain(swift: str) -> str:
-    """Describes what the counts depend on, besides Holdfast's code."""
+def rows_with_budgets(measured_with: dict[str, str], swift: str) -> list[str]:
+    """Returns the rows whose budgets hold on this machine, and says why the others do not."""
     compiler = re.findall(r"Swift version (\S+)", run(*swift.split(), "--version"))[0]
     redis = re.findall(r"v=(\d+\.\d+)", run("redis-server", "--version"))[0]
-    return f"Swift {compiler} on {platform.machine()} with Redis {redis}"
+    if (found := f"Swift {compiler} on {platform.machine()}") != measured_with["toolchain"]:
+        print(f"instructions: there are no budgets for {found}, only for {measured_with['toolchain']}")
+        return []
+    if redis != measured_with["redis"]:
+        print(f"instructions: there are no server budgets for Redis {redis}, only for {measured_with['redis']}")
+        return [row for row in ROWS if not row.endswith("server")]
+    return list(ROWS)
 
 
 def over_budget(counts: dict[str, int], budgets: dict[str, int] | None) -> list[str]:
@@ -267,10 +274,11 @@ def main() -> str | None:
     if not rows:
         return "\n  ".join([f"instructions: no row matches '{options.only}'. The rows are:", *ROWS])
     budgets = json.loads(BUDGETS.read_text(encoding="utf-8"))
-    expected, found = budgets.pop("toolchain"), toolchain(options.swift)
-    if found != expected:
-        budgets = None
+    checked = rows_with_budgets({key: budgets.pop(key) for key in ("toolchain", "redis")}, swift=options.swift)
+    budgets_of = dict.fromkeys(checked, budgets)
 
+    # Without this, SIGTERM could leave a server stopped.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     # Other programs would delay the servers' replies, and a client that has to wait for a reply does more work.
     with contextlib.suppress(PermissionError):
         os.nice(-20)
@@ -281,25 +289,22 @@ def main() -> str | None:
     def count_on_free_processor(row: str) -> dict[str, int]:
         processor = processors.get()
         try:
-            return count_row(row, Runner(options.program, processor), budgets)
+            return count_row(row, Runner(options.program, processor), budgets_of.get(row))
         finally:
             processors.put(processor)
 
     failures = []
     print(f"{'':70}{'count':>9}{'budget':>9}")
     with concurrent.futures.ThreadPoolExecutor(processors.qsize()) as pool:
-        for counts in pool.map(count_on_free_processor, rows):
-            exceeded = over_budget(counts, budgets)
+        for row, counts in zip(rows, pool.map(count_on_free_processor, rows), strict=True):
+            exceeded = over_budget(counts, budgets_of.get(row))
             failures += exceeded
             for name, count in counts.items():
-                budget = f"{budgets[name]:,}" if budgets and name in budgets else "none"
+                budget = f"{budgets[name]:,}" if row in checked and name in budgets else "none"
                 print(f"{name:70}{count:9,}{budget:>9}{'  OVER BUDGET' if name in exceeded else ''}", flush=True)
-    if budgets is None:
-        print(f"instructions: there are no budgets for {found}, only for {expected}; nothing was checked")
-    elif failures:
+    if failures:
         return "\n  ".join([f"instructions: these counts exceed their budgets in Benchmarks/{BUDGETS.name}, or have none:", *failures])
-    else:
-        print("instructions: all counts are within their budgets")
+    print(f"instructions: {len(budgets_of.keys() & rows)} of {len(rows)} rows have budgets here, and none exceeds them")
     return None
 
 

@@ -65,6 +65,9 @@ optimised-build:
 optimised: optimised-build ## Check locks and shared caches on SQLite and Redis in a program that is compiled with -O
 	@Tests/Stress/Optimised/run "$(OPTIMISED_BUILD)/release/HoldfastOptimisedChecks"
 
+# These tests print tables.
+conformance server-faults: export HOLDFAST_VERBOSE := yes
+
 conformance: ## Test the page in Chromium, and the server against openapi.yaml, after `make traits`
 	@.ci/bootstrap chromium nginx-light python3-venv
 	@export HOLDFAST_TESTS=trait; $(call build-and-test,$(EXTRAS),--filter BrowserTests)

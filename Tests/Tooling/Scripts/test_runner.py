@@ -33,11 +33,13 @@ class OutputTests(unittest.TestCase):
             end = f'✘ Test "a bad one"{cases} failed after 0.1 seconds with 1 issue.\n'
             result = self.quietly(f"{PASSING}printf '{issue}{end}'; exit 3")
             self.assertEqual(result.returncode, 3)
-            self.assertEqual(result.stdout, f"{issue}{end}    store failed\nother output of this run:\n    Terminated\n")
+            self.assertEqual(result.stdout, f"{issue}{end}    store failed\noutput of unfinished tests and of no particular test:\n    Terminated\n")
 
     def test_a_crash_is_shown(self):
         result = self.quietly(PASSING + "echo '◇ Test case passing 1 argument'; echo 'Fatal error: index out of range' >&2; exit 1")
         self.assertIn("Fatal error: index out of range", result.stdout)
+        self.assertIn('"a bad one": store failed', result.stdout)
+        self.assertNotIn("lock lost", result.stdout)
 
     def test_a_skipped_test_is_shown(self):
         self.assertEqual(self.quietly("echo '➜ Test a() skipped.'").stdout, "➜ Test a() skipped.\n")
@@ -48,13 +50,20 @@ class OutputTests(unittest.TestCase):
 
 
 class SubjectTests(unittest.TestCase):
-    def modules(self, pattern):
-        return subprocess.check_output([ROOT / ".ci/subjects.py", pattern], text=True).strip()
+    def modules(self, pattern, kinds="unit,integration"):
+        return subprocess.check_output([ROOT / ".ci/subjects.py", pattern, kinds], text=True).strip()
 
     def test_names_choose_their_modules(self):
         for pattern in ("LockTableTests", r"^CoreUnitTests\.", "CoreUnitTests.LockTableTests/"):
             self.assertEqual(self.modules(pattern), "CoreUnitTests", pattern)
         self.assertEqual(self.modules("LockTableTests|EngineModelTests"), "CoreUnitTests,EngineUnitTests")
+
+    def test_argument_labels_count(self):
+        self.assertIn("EngineUnitTests", self.modules("seed"))
+
+    def test_only_the_given_kinds_are_chosen(self):
+        self.assertEqual(self.modules("RedisStoreContractTests"), "StoresIntegrationTests")
+        self.assertEqual(self.modules("RedisStoreContractTests", kinds="unit"), "")
 
     def test_other_filters_compile_everything(self):
         for pattern in ("", "Lock.*Tests", "(?i)locktable", r"\w+Tests", "NoSuchSuite"):
