@@ -95,7 +95,7 @@ packages:
 	@.ci/bootstrap python3 $(LIBRARIES) $(SERVERS) $(if $(ONE_BUILD),$(COMPRESSIONS))
 
 test-build: packages
-	@.ci/say "$(BUILD)" "compiling the tests" "12 minutes"
+	@.ci/say "$(BUILD)" "compiling the tests" "16 minutes"
 	@$(call choose-tests,$(TEST_KINDS)) $(COMPILE) .ci/quietly $(SWIFT) build $(TESTS) $(TEST_PRODUCTS)
 
 test: test-build ## Run the unit and integration tests (ONLY=redis or FILTER=name)
